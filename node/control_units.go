@@ -28,13 +28,11 @@ func (n *Node) Units(ctx context.Context, tree string) ([]control.Unit, error) {
 		if err != nil {
 			return nil, fmt.Errorf("tree %s: %w", t.Name, err)
 		}
-		for _, u := range names {
-			s, err := t.UnitStatus(ctx, u)
-			if err != nil {
-				return nil, fmt.Errorf("tree %s: unit %s: %w", t.Name, u.Quote(), err)
-			}
-			all = append(all, s)
+		some, err := t.UnitStatuses(ctx, names)
+		if err != nil {
+			return nil, fmt.Errorf("tree %s: %w", t.Name, err)
 		}
+		all = append(all, some...)
 	}
 	if !found && tree != "" {
 		return nil, errNoTree(tree)

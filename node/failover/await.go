@@ -39,7 +39,7 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (po
 	}
 	var r point.Recorded
 	if err := us.tree.Until(ctx, func() string {
-		part := us.tree.Core().Progress(string(u), nil)
+		part := us.tree.Core().Inspecting(string(u))
 		if left := part.Uninspected - part.Unread; part.Scans > 0 || left-part.Hot > maxHotBacklog || quiet && left > 0 {
 			return fmt.Sprintf("%d inspections and %d scans on %s", left, part.Scans, us.tree.Node.Name())
 		}

@@ -148,10 +148,10 @@ func (us *Units) flush(ctx context.Context, u unit.Name, neverHeld bool) error {
 		if err := us.whyStopped(); err != nil {
 			return err
 		}
-		done, left := false, replica.Progress{}
+		done, left := false, replica.Inspecting{}
 		if err := us.tree.Call(ctx, func() {
 			if done = us.tree.Core().IsFlushed(f); !done {
-				left = us.tree.Core().Progress(f.Unit, nil)
+				left = us.tree.Core().Inspecting(f.Unit)
 			}
 		}); err != nil || done || us.LeaseHeld(u) { // a term's changes are awaited after the vote
 			return cmp.Or(context.Cause(ctx), err)

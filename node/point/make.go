@@ -195,10 +195,10 @@ func (m *Maker) recordView(ctx context.Context, view *View, at time.Time) (signa
 		var differ []signature.Path
 		var unread error
 		if err := ps.tree.Until(ctx, func() string {
-			part := ps.tree.Core().Progress(string(m.unit), nil)
-			if i := slices.IndexFunc(part.Stuck, failedInView); i >= 0 {
-				unread = part.Stuck[i].Err
-			} else if part.Uninspected > part.Unread && round > 0 {
+			stuck := ps.tree.Core().StuckIn(string(m.unit))
+			if i := slices.IndexFunc(stuck, failedInView); i >= 0 {
+				unread = stuck[i].Err
+			} else if part := ps.tree.Core().Inspecting(string(m.unit)); part.Uninspected > part.Unread && round > 0 {
 				return fmt.Sprintf("%d inspections", part.Uninspected)
 			}
 			differ = slices.DeleteFunc(view.differs(), ignored)

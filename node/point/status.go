@@ -51,7 +51,7 @@ func (ps *Points) whyNoPoint(u unit.Name) string {
 	if !ps.tree.Peers()[from].Connected {
 		return ps.tree.Node.KnownName(from) + " is not connected"
 	}
-	for _, s := range ps.tree.Core().Progress(string(u), nil).Stuck {
+	for _, s := range ps.tree.Core().StuckIn(string(u)) {
 		return s.Path.Quote() + " " + shell.StuckText(s)
 	}
 	return cmp.Or(ps.tree.Core().SplitBlocks(string(u)), ps.units.Blocked()[u])

@@ -7,7 +7,7 @@ import "github.com/clsync/clsync/signature"
 
 // isLeftover reports whether r, which is on the disk in a folder that is to go, would stay for ever.
 func (ap *applier) isLeftover(r signature.Record) bool {
-	return !ap.reserved(r.Path) && (ap.excluded(r) || ap.pending.local[r.Path] && ap.pending.all[r.Path] == nil)
+	return !ap.reserved(r.Path) && (ap.excluded(r) || ap.pending.local.has(r.Path) && ap.pending.all[r.Path] == nil)
 }
 
 // displace notes leftovers so that they go. A local one becomes pending. An ignored one is forgotten, and so

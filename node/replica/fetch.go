@@ -133,7 +133,7 @@ func (fe *fetcher) eachWant(now time.Time, lane Lane, from signature.Path, loser
 // considered again until it is requeued.
 func (fe *fetcher) wants(now time.Time, p signature.Path, d *pendingPath, wake *wakeup) (it FetchItem, ok, here bool) {
 	if _, blocked := fe.units.blocked(p); blocked && !fe.units.fetchesAhead(p) {
-		fe.pending.blocked[p] = true
+		fe.pending.blocked.put(p, true)
 		return it, false, true // until the unit is unblocked
 	}
 	if _, busy := fe.running[p]; busy || fe.applier.reserved(p) {

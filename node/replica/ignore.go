@@ -61,7 +61,7 @@ func (in *inspector) passOver(now time.Time, p signature.Path, fx *Effects) {
 	in.pending.forgetFailures(p)
 	in.echo.unchanged(p, fx) // or its journal entry would stay for ever, and much waits for those
 	delete(in.changing, p)
-	delete(in.recorder.postponed, p)
+	in.recorder.postponed.drop(p)
 	in.forgetHint(p)
 	delete(in.mismatch.late, p)
 	in.firstScan.done(now, p)

@@ -13,7 +13,7 @@ func deepHint(paths ...signature.Path) Hinted { return Hinted{Paths: paths, Deep
 func besideAScan(b unitBench) {
 	b.step(deepHint("c1"))
 	b.step(Await{Folder: "c2", On: true})
-	if !b.inspector.expressScans.names("c2") || b.Progress("c2", nil).Scans == 0 {
+	if !b.inspector.expressScans.names("c2") || b.Inspecting("c2").Scans == 0 {
 		b.t.Fatal("no express scan is awaited")
 	}
 	b.step(ScanDone{Path: "c2", Express: true})
@@ -40,8 +40,8 @@ func TestAwaitedUnitWaitsForItsOwnScans_I9_I12(t *testing.T) {
 	} {
 		b := newUnitBench(t)
 		besideAScan(b)
-		if tt.then(b); (b.Progress("c2", nil).Scans > 0) != tt.waits {
-			t.Errorf("%s: it waits for %d scans", name, b.Progress("c2", nil).Scans)
+		if tt.then(b); (b.Inspecting("c2").Scans > 0) != tt.waits {
+			t.Errorf("%s: it waits for %d scans", name, b.Inspecting("c2").Scans)
 		}
 	}
 }
@@ -55,11 +55,11 @@ func TestAwaitedUnitsAreScannedSideBySide_I12(t *testing.T) {
 		}
 	}
 	for _, u := range units[1:3] {
-		if next := b.Step(b.now, ScanDone{Path: u, Express: true}).ExpressScans; len(next) != 1 || b.Progress(string(u), nil).Scans > 0 {
+		if next := b.Step(b.now, ScanDone{Path: u, Express: true}).ExpressScans; len(next) != 1 || b.Inspecting(string(u)).Scans > 0 {
 			t.Errorf("after %s it scans %q", u, next)
 		}
 	}
-	if b.Progress(string(units[0]), nil).Scans == 0 {
+	if b.Inspecting(string(units[0])).Scans == 0 {
 		t.Error("the end of another scan has ended the first")
 	}
 }

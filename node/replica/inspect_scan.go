@@ -203,7 +203,9 @@ type firstScan struct {
 // for Start.Unscanned.
 func (c *Core) Unscanned() bool { return c.inspector.unscanned() || c.conflicts.bringsUnread() }
 
-func (in *inspector) unscanned() bool { return in.firstScan.running || len(in.recorder.postponed) > 0 }
+func (in *inspector) unscanned() bool {
+	return in.firstScan.running || in.recorder.postponed.len() > 0
+}
 
 // idle reports whether the tree was scanned, no inspection or scan is due or running, and no deletion waits.
 func (in *inspector) idle() bool {

@@ -19,11 +19,11 @@ func TestQuiescedFolderComesToRestBesideUnreadablePaths_I12(t *testing.T) {
 	b.step(Quiesce{On: true})
 	b.step(Hinted{Paths: []signature.Path{"a", "d/bad", "d/sound"}})
 	b.wait(unreadAfter / 2)
-	if _, is := b.FirstUnread(wholeTree); is || b.Progress(wholeTree, nil).Unread > 0 {
-		t.Errorf("gives up early: %+v", b.Progress(wholeTree, nil))
+	if _, is := b.FirstUnread(wholeTree); is || b.Inspecting(wholeTree).Unread > 0 {
+		t.Errorf("gives up early: %+v", b.Inspecting(wholeTree))
 	}
 	b.wait(unreadAfter)
-	if part := b.Progress(wholeTree, nil); part.Unread != 4 || part.Uninspected != 4 {
+	if part := b.Inspecting(wholeTree); part.Unread != 4 || part.Uninspected != 4 {
 		t.Errorf("still waits: %+v", part)
 	}
 	if first, _ := b.FirstUnread(wholeTree); first.Path != "d" {
@@ -36,7 +36,7 @@ func TestQuiescedFolderComesToRestBesideUnreadablePaths_I12(t *testing.T) {
 	b.step(Quiesce{On: true})
 	b.wait(time.Second)
 	if _, is := b.FirstUnread(wholeTree); is || !b.get("d/sound").OnDisk.Exists() {
-		t.Errorf("has not tried again: %+v", b.Progress(wholeTree, nil))
+		t.Errorf("has not tried again: %+v", b.Inspecting(wholeTree))
 	}
 }
 

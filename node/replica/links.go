@@ -238,7 +238,7 @@ func (li *linkTracker) strangers(r signature.Record, t target) bool {
 // postponed, the time counts too: such a name may be among them, and would be recorded with it as a newer change.
 func (li *linkTracker) reachesOutside(r signature.Record, t target) bool {
 	rights := t.Sig.Metadata
-	if len(li.recorder.postponed) == 0 {
+	if li.recorder.postponed.len() == 0 {
 		rights.MTime = r.OnDisk.MTime
 	}
 	if r.Stat.Links <= 1 || rights == r.OnDisk.Metadata {

@@ -170,7 +170,7 @@ func (ps *peerSet) countTogether(counts []lagCount) (left []lagCount) {
 // here, applied on no other node, or in a file too busy to be read.
 func (c *Core) Unshared(name string) time.Time {
 	oldest := wakeup{c.pending.shelf.byUnit[name].since}
-	for _, d := range c.pending.byUnit[name] {
+	for _, d := range c.pending.byUnit.in(name) {
 		oldest.by(d.since)
 	}
 	for p, m := range c.inspector.changing {

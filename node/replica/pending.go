@@ -16,13 +16,13 @@ import (
 type pendingSet struct {
 	*Core
 	all     map[signature.Path]*pendingPath
-	byUnit  map[string]map[signature.Path]*pendingPath // those of all that lie in a unit; see allIn
-	ready   map[signature.Path]bool                    // for the applier to consider
-	lacking [2]*btree.BTreeG[signature.Path]           // for the fetcher to consider, per lane
-	blocked map[signature.Path]bool                    // waiting for their unit
-	resting *schedule                                  // waiting for a time
-	unmade  map[signature.Path]bool                    // pending folders whose children are parked until the folder is reviewed
-	wanted  map[signature.Hash]pathSet                 // by the content that they need
+	byUnit  *unitMap[*pendingPath]           // those of all that lie in a unit; see allIn
+	ready   map[signature.Path]bool          // for the applier to consider
+	lacking [2]*btree.BTreeG[signature.Path] // for the fetcher to consider, per lane
+	blocked *unitMap[bool]                   // waiting for their unit
+	resting *schedule                        // waiting for a time
+	unmade  map[signature.Path]bool          // pending folders whose children are parked until the folder is reviewed
+	wanted  map[signature.Hash]pathSet       // by the content that they need
 	dots    map[signature.Actor]*awaited
 	shelf   shelf // further pending paths, which are not in all
 	// requeued has the contents whose paths were all requeued, with nothing asked of them since.
@@ -31,7 +31,7 @@ type pendingSet struct {
 	retry         map[signature.Path]retryState     // failed applies and inspections
 	noLocalSource map[signature.Path]bool           // a copy from elsewhere on this disk has failed
 	noOwnSource   map[signature.Path]signature.Stat // a copy of the file at the path itself has, with this stat
-	local         map[signature.Path]bool           // changed here without a version, as on a receive-only node
+	local         *unitMap[bool]                    // changed here without a version, as on a receive-only node
 	xattrsDropped map[signature.Path]bool           // applied, but the disk dropped some attributes
 }
 
@@ -39,10 +39,10 @@ func newPendingSet(c *Core) *pendingSet {
 	return &pendingSet{
 		Core:          c,
 		all:           map[signature.Path]*pendingPath{},
-		byUnit:        map[string]map[signature.Path]*pendingPath{},
+		byUnit:        newUnitMap[*pendingPath](c),
 		ready:         map[signature.Path]bool{},
 		lacking:       [2]*btree.BTreeG[signature.Path]{Small: newPaths(), Large: newPaths()},
-		blocked:       map[signature.Path]bool{},
+		blocked:       newUnitMap[bool](c),
 		resting:       newSchedule(),
 		unmade:        map[signature.Path]bool{},
 		wanted:        map[signature.Hash]pathSet{},
@@ -52,7 +52,7 @@ func newPendingSet(c *Core) *pendingSet {
 		retry:         map[signature.Path]retryState{},
 		noLocalSource: map[signature.Path]bool{},
 		noOwnSource:   map[signature.Path]signature.Stat{},
-		local:         map[signature.Path]bool{},
+		local:         newUnitMap[bool](c),
 		xattrsDropped: map[signature.Path]bool{},
 	}
 }
@@ -93,7 +93,7 @@ func (pe *pendingSet) review(p signature.Path) {
 	defer pe.links.classify(r)
 	pe.removeShelved(r)
 	pe.requeueChildren(p)
-	delete(pe.local, p)
+	pe.local.drop(p)
 	if lacksXattrs(r) {
 		pe.xattrsDropped[p] = true
 	} else {
@@ -111,7 +111,7 @@ func (pe *pendingSet) review(p signature.Path) {
 	pe.comparer.setNeedsMetadata(p, ok && t.Form == signature.Implied && t.Version.Dot.IsZero() && !pe.lostMetadata(r))
 	local := r.Applied.Form == signature.Local
 	if local && (!ok || !isCorrupt(r, t)) {
-		pe.local[p] = true
+		pe.local.put(p, true)
 	}
 	if !ok || isApplied(r, t) || local && r.Applied.Version.Dot == t.Version.Dot {
 		if local && pe.all[p] != nil {
@@ -162,11 +162,8 @@ func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 	}
 	pe.brake.countPending(p, d.stake, 1)
 	pe.all[p] = d
-	if name, ok := pe.cfg.Unit(p); ok {
-		if pe.byUnit[name] == nil {
-			pe.byUnit[name] = map[signature.Path]*pendingPath{}
-		}
-		pe.byUnit[name][p] = d
+	if _, ok := pe.cfg.Unit(p); ok {
+		pe.byUnit.put(p, d)
 	}
 	if d.content {
 		pe.wanted[d.hash] = pe.wanted[d.hash].with(p)
@@ -188,11 +185,7 @@ func (pe *pendingSet) remove(p signature.Path) {
 		delete(pe.all, p)
 		pe.park(p)
 		pe.resting.drop(p)
-		if name, ok := pe.cfg.Unit(p); ok {
-			if delete(pe.byUnit[name], p); len(pe.byUnit[name]) == 0 {
-				delete(pe.byUnit, name)
-			}
-		}
+		pe.byUnit.drop(p)
 	}
 }
 
@@ -221,7 +214,7 @@ func (pe *pendingSet) parkIfBlocked(p signature.Path) bool {
 	_, blocked := pe.units.blocked(p)
 	if blocked {
 		pe.park(p)
-		pe.blocked[p] = true
+		pe.blocked.put(p, true)
 	}
 	return blocked
 }
@@ -256,13 +249,15 @@ func (pe *pendingSet) requeue(p signature.Path) {
 	}
 }
 
-// requeueUnblocked requeues the paths whose unit now allows applying or fetching.
-func (pe *pendingSet) requeueUnblocked() {
-	for p := range pe.blocked {
-		if _, blocked := pe.units.blocked(p); !blocked || pe.units.fetchesAhead(p) {
-			delete(pe.blocked, p)
-			pe.requeue(p)
-		}
+// requeueUnblocked requeues the paths that wait for a unit, if that now allows applying or fetching.
+func (pe *pendingSet) requeueUnblocked(name string) {
+	dir := unitFolder(name)
+	if _, blocked := pe.units.blocked(dir); blocked && !pe.units.fetchesAhead(dir) {
+		return
+	}
+	for p := range pe.blocked.in(name) {
+		pe.blocked.drop(p)
+		pe.requeue(p)
 	}
 }
 
@@ -320,7 +315,7 @@ func (pe *pendingSet) has(r signature.Record) bool { return pe.all[r.Path] != ni
 
 // countIn counts the pending paths of a unit.
 func (pe *pendingSet) countIn(name string) int {
-	return len(pe.byUnit[name]) + pe.shelf.byUnit[name].count
+	return len(pe.byUnit.in(name)) + pe.shelf.byUnit[name].count
 }
 
 func (pe *pendingSet) anyIn(name string) bool { return pe.countIn(name) > 0 }

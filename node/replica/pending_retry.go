@@ -48,7 +48,7 @@ func (RetryUnit) event() {}
 
 func (pe *pendingSet) retryUnit(now time.Time, name string) {
 	for p, s := range pe.retry {
-		if pe.byUnit[name][p] == nil || !pe.isRefused(p) {
+		if pe.byUnit.in(name)[p] == nil || !pe.isRefused(p) {
 			continue
 		}
 		s.at, s.retrying = now, true

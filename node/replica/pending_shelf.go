@@ -206,7 +206,7 @@ func (pe *pendingSet) allIn(name string) map[signature.Path]*pendingPath {
 			pe.unshelve(p)
 		}
 	}
-	return pe.byUnit[name]
+	return pe.byUnit.in(name)
 }
 
 // refill takes paths off the shelf while the window has room. It goes beyond the window if the paths

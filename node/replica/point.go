@@ -243,7 +243,7 @@ func (pt *pointSet) stopped(now time.Time, ev Stopped, fx *Effects) {
 	if u.runsHere = false; u.Run.Node == pt.cfg.Self.Node {
 		pt.announce(u, now, u.Run.Interval, fx)
 	} else {
-		pt.pending.requeueUnblocked()
+		pt.pending.requeueUnblocked(ev.Unit)
 	}
 }
 
@@ -281,7 +281,7 @@ func (pt *pointSet) announce(u *pointUnit, at time.Time, interval time.Duration,
 	}
 	u.PointRecord, u.progress = PointRecord{Run: run, At: at}, nil
 	pt.tellRun(u)
-	pt.pending.requeueUnblocked()
+	pt.pending.requeueUnblocked(name)
 	pt.save(fx)
 }
 

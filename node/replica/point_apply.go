@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -47,12 +46,21 @@ func (pt *pointSet) beginApply(now time.Time, u *pointUnit, fx *Effects) {
 
 // StagedIn returns the staged contents of a unit.
 func (c *Core) StagedIn(name string) (all []Staged) {
-	for p, s := range c.fetcher.staged {
-		if c.points.inUnit(p, name) {
-			all = append(all, s.Staged)
-		}
+	for _, p := range c.fetcher.stagedWithin(unitFolder(name)) {
+		all = append(all, c.fetcher.staged[p].Staged)
 	}
 	return all
+}
+
+// stagedWithin returns the paths in a folder that have a staged content, in order.
+func (fe *fetcher) stagedWithin(dir signature.Path) (paths []signature.Path) {
+	for p := range fe.staged {
+		if within(p, dir) {
+			paths = append(paths, p)
+		}
+	}
+	slices.Sort(paths)
+	return paths
 }
 
 func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
@@ -60,12 +68,10 @@ func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
 	if u == nil || u.progress == nil || u.Applying {
 		return
 	}
-	for _, p := range slices.Sorted(maps.Keys(pt.fetcher.staged)) {
-		switch s := pt.fetcher.staged[p]; {
-		case !pt.inUnit(p, ev.Unit):
-		case ev.OK:
+	for _, p := range pt.fetcher.stagedWithin(unitFolder(ev.Unit)) {
+		if s := pt.fetcher.staged[p]; ev.OK {
 			u.Staged = append(u.Staged, PointContent{s.Staged, s.hash})
-		default: // the sync failed and a retry could falsely succeed, so fetch it again
+		} else { // the sync failed and a retry could falsely succeed, so fetch it again
 			pt.fetcher.dropStaged(p)
 		}
 	}
@@ -75,7 +81,7 @@ func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
 		return
 	}
 	u.Applying, u.progress.advanced = true, now
-	pt.pending.requeueUnblocked()
+	pt.pending.requeueUnblocked(ev.Unit)
 	pt.save(fx)
 }
 

@@ -60,7 +60,7 @@ func (pt *pointSet) mergeRuns(now time.Time, runs []signature.Run, fx *Effects) 
 		own, unknown := u.Run.Node == pt.cfg.Self.Node, u.Run.Round == 0
 		if pt.hasForgotten(r.Unit) {
 			delete(pt.forgotten, r.Unit)
-			pt.pending.requeueUnblocked()
+			pt.pending.requeueUnblocked(r.Unit)
 			own, unknown = false, true
 		}
 		u.Run, u.At, u.passed = r, now.Add(-r.Age), false
@@ -114,7 +114,7 @@ func (pt *pointSet) review() {
 			continue
 		}
 		if u.passed = pt.beyondPoint(u); !u.passed {
-			for p := range pt.pending.byUnit[u.Run.Unit] {
+			for p := range pt.pending.byUnit.in(u.Run.Unit) {
 				pt.pending.requeue(p) // it may have relied on a mate that is none any more
 			}
 		}
@@ -229,14 +229,14 @@ func (pt *pointSet) reached(u *pointUnit, m PointID, fx *Effects) {
 
 func (pt *pointSet) unfollow(u *pointUnit, fx *Effects) {
 	u.Follows, u.OnDisk = false, PointID{}
-	pt.pending.requeueUnblocked()
+	pt.pending.requeueUnblocked(u.Run.Unit)
 	pt.save(fx)
 }
 
 // stopWaitingForPoints lets changes be applied one by one until the copy has caught up with a point.
 func (pt *pointSet) stopWaitingForPoints(u *pointUnit, why string, fx *Effects) {
 	u.OnDisk = PointID{}
-	pt.pending.requeueUnblocked()
+	pt.pending.requeueUnblocked(u.Run.Unit)
 	pt.save(fx)
 	fx.Notices = append(fx.Notices, Notice{Kind: NoticePoint, Path: unitFolder(u.Run.Unit), Text: why})
 }
@@ -362,7 +362,7 @@ func (c *Core) Following(name string) Following {
 func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed int) {
 	coming = c.pending.shelf.byUnit[name].toFetch.covered(k)
 	runner := c.Following(name).Run.Node
-	for p, d := range c.pending.byUnit[name] {
+	for p, d := range c.pending.byUnit.in(name) {
 		if !k.Covers(d.dot) || !d.content || c.fetcher.hasContent(p, d) || c.points.provided(p, d) {
 			continue
 		}

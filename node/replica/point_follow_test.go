@@ -324,7 +324,7 @@ func TestFollowedUnitsDoNotMultiplyWork_I12(t *testing.T) {
 			}
 		}
 		done := g.ix.reads + matches
-		if send(nil, signature.File, units...); len(g.pending.all)+len(g.pending.byUnit) > 0 {
+		if send(nil, signature.File, units...); len(g.pending.all)+g.pending.byUnit.len() > 0 {
 			t.Errorf("after the next point: %+v", g.State())
 		}
 		return done

@@ -41,8 +41,10 @@ func (pt *pointSet) forgetDeleted(r signature.Record) {
 // the daemon was down.
 func (pt *pointSet) noteIdle() {
 	if pt.inspector.idle() {
-		if pt.idleSteps++; pt.idleSteps == 1 && len(pt.all) > 0 {
-			pt.pending.requeueUnblocked() // see mayHaveUnrecordedRun
+		if pt.idleSteps++; pt.idleSteps == 1 {
+			for name := range pt.all {
+				pt.pending.requeueUnblocked(name) // see mayHaveUnrecordedRun
+			}
 		}
 	}
 }
@@ -52,7 +54,7 @@ func (pt *pointSet) noteSettled(dir signature.Path) {
 	if pt.inspector.awaited[dir] == 0 || !pt.isRecordedFolder(dir) {
 		return
 	}
-	if part := pt.Progress(string(dir), nil); part.Scans+part.Uninspected == 0 {
+	if part := pt.Inspecting(string(dir)); part.Scans+part.Uninspected == 0 {
 		pt.lastChanges[string(dir)] = lastChange{settled: true}
 	}
 }
@@ -61,7 +63,7 @@ func (pt *pointSet) noteSettled(dir signature.Path) {
 // counts, since a start is noticed by the first change after it.
 func (pt *pointSet) partlyRecorded(name string) bool {
 	dir := unitFolder(name)
-	if dir != "" && !pt.isRecordedFolder(dir) || countWithin(pt.recorder.postponed, dir) > 0 {
+	if dir != "" && !pt.isRecordedFolder(dir) || len(pt.recorder.postponed.in(name)) > 0 {
 		return true
 	}
 	last, ok := pt.lastChanges[name]

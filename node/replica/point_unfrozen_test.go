@@ -180,10 +180,10 @@ func TestBusyFileMakesFewVersionsBetweenPoints(t *testing.T) {
 		if running, idle := len(versions["c1/old"]), len(versions["c2/old"]); idle != 31 || firstRelease && running != 31 || !firstRelease && (running < 8 || running > 10) {
 			t.Errorf("first release %v: %d versions in 31 s where the unit runs, and %d elsewhere", firstRelease, running, idle)
 		}
-		if part := b.Progress("c1", nil); !firstRelease && part.Hot != 1 {
+		if part := b.Inspecting("c1"); !firstRelease && part.Hot != 1 {
 			t.Errorf("a handover would wait for it: %+v", part)
 		}
-		if b.step(Reread{Among: func() []signature.Path { return []signature.Path{"c1/old"} }}); b.Progress("c1", nil).Uninspected > 0 {
+		if b.step(Reread{Among: func() []signature.Path { return []signature.Path{"c1/old"} }}); b.Inspecting("c1").Uninspected > 0 {
 			t.Error("it is not read before a point")
 		}
 	}

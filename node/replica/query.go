@@ -111,7 +111,7 @@ type State struct {
 func (c *Core) State() State {
 	s := State{
 		Dirty: c.inspector.dirty.len() - c.dirtyMounts(""), Inspecting: len(c.inspector.running), Vanished: len(c.inspector.vanished), Pending: len(c.pending.all) + c.pending.shelf.count, Applying: len(c.applier.active) + len(c.applier.inSwap),
-		Fetching: len(c.fetcher.running), Conflicts: len(c.conflicts.open), Scans: c.inspector.scansLeft(), Local: len(c.pending.local), Stuck: len(c.pending.retry),
+		Fetching: len(c.fetcher.running), Conflicts: len(c.conflicts.open), Scans: c.inspector.scansLeft(), Local: c.pending.local.len(), Stuck: len(c.pending.retry),
 		PendingBytes: c.pending.shelf.bytes,
 	}
 	for _, d := range c.pending.all {
@@ -120,12 +120,27 @@ func (c *Core) State() State {
 	return s
 }
 
+// Inspecting is how much of one unit may have changes that are not recorded yet.
+type Inspecting struct {
+	Uninspected int // dirty, or being inspected
+	Hot         int // of these: put off because they keep changing
+	Unread      int // of Uninspected: they keep failing, and wait for their next try
+	Scans       int // under way or asked for, that may find something here
+}
+
+// Inspecting goes through the dirty paths of all units, which is why it is no part of Progress.
+func (c *Core) Inspecting(name string) Inspecting {
+	in, dir := c.inspector, unitFolder(name)
+	return Inspecting{
+		Uninspected: countWithin(in.dirty.at, dir) - c.dirtyMounts(dir) + countWithin(in.running, dir) + countWithin(in.vanished, dir),
+		Hot:         in.countHot(dir),
+		Unread:      c.countRetries(dir, c.isUnread),
+		Scans:       in.scansLeftFor(dir),
+	}
+}
+
 // A Progress is how much is under way in one unit.
 type Progress struct {
-	Uninspected  int // dirty, or being inspected
-	Hot          int // of these: put off because they keep changing
-	Unread       int // of Uninspected: they keep failing, and wait for their next try
-	Scans        int // under way or asked for, that may find something here
 	Pending      int // not applied yet
 	PendingBytes int64
 	Since        time.Time // the oldest of these has been pending
@@ -142,23 +157,19 @@ type Progress struct {
 	Stuck        []Stuck // some paths that cannot be applied or inspected
 }
 
-// maxProgressStuck bounds Progress.Stuck.
+// maxProgressStuck bounds StuckIn.
 const maxProgressStuck = 20
 
 // Progress says how much is under way in a unit. Behind is counted for k.
 func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 	dir, shelved := unitFolder(name), c.pending.shelf.byUnit[name]
 	sum := Progress{
-		Scans:        c.inspector.scansLeftFor(dir),
-		Uninspected:  countWithin(c.inspector.dirty.at, dir) - c.dirtyMounts(dir) + countWithin(c.inspector.running, dir) + countWithin(c.inspector.vanished, dir),
-		Hot:          c.inspector.countHot(dir),
-		Unread:       c.countRetries(dir, c.isUnread),
 		Pending:      c.pending.countIn(name),
 		PendingBytes: shelved.bytes,
 		Since:        shelved.since,
 		Conflicts:    countWithin(c.conflicts.open, dir),
-		Waiting:      countWithin(c.recorder.postponed, dir),
-		Local:        countWithin(c.pending.local, dir),
+		Waiting:      len(c.recorder.postponed.in(name)),
+		Local:        len(c.pending.local.in(name)),
 		Landing:      c.Following(name).Applying || c.units.swapAdvances(name),
 	}
 	stopped := 0
@@ -167,7 +178,7 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 		stopped = shelved.dots.intersect(c.pending.shelf.queues[atBrake].dots).covered(k)
 		sum.Queued = sum.Nowhere+stopped < sum.Behind
 	}
-	for p, d := range c.pending.byUnit[name] {
+	for p, d := range c.pending.byUnit.in(name) {
 		sum.PendingBytes += d.size
 		if sum.Since.IsZero() || d.since.Before(sum.Since) {
 			sum.Since = d.since
@@ -192,15 +203,23 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 	} else {
 		sum.Slowed = stopped
 	}
+	sum.Stuck = c.StuckIn(name)
+	return sum
+}
+
+// StuckIn returns some paths of a unit that cannot be applied or inspected.
+func (c *Core) StuckIn(name string) (some []Stuck) {
 	for p := range c.pending.retry {
-		if !within(p, dir) || len(sum.Stuck) == maxProgressStuck {
+		if !within(p, unitFolder(name)) {
 			continue
 		}
 		if s, ok := c.pending.stuck(p); ok {
-			sum.Stuck = append(sum.Stuck, s)
+			if some = append(some, s); len(some) == maxProgressStuck {
+				break
+			}
 		}
 	}
-	return sum
+	return some
 }
 
 // dirtyMounts counts the paths within dir that are dirty only because a mount hides them. Nobody should wait for those.

@@ -9,14 +9,14 @@ import (
 // The recorder makes versions of local changes, where this node may author.
 type recorder struct {
 	*Core
-	join       map[signature.NodeID]bool   // the nodes to learn from before anything is recorded
-	postponed  map[signature.Path]targetID // changes not recorded yet, and the target they differed from
-	reviewDue  bool                        // see reviewLocal
-	retryLater []signature.Path            // see retryLocal
+	join       map[signature.NodeID]bool // the nodes to learn from before anything is recorded
+	postponed  *unitMap[targetID]        // changes not recorded yet, and the target they differed from
+	reviewDue  bool                      // see reviewLocal
+	retryLater []signature.Path          // see retryLocal
 }
 
 func newRecorder(c *Core, s Start) *recorder {
-	return &recorder{Core: c, join: setOf(s.Join), postponed: map[signature.Path]targetID{}, reviewDue: true}
+	return &recorder{Core: c, join: setOf(s.Join), postponed: newUnitMap[targetID](c), reviewDue: true}
 }
 
 // record makes a version of a local change that happened at the given time. The version replaces

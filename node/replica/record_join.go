@@ -58,7 +58,7 @@ func (rc *recorder) stopWaitingFor(now time.Time, id signature.NodeID) {
 // joined ends the join and inspects the postponed paths again.
 func (rc *recorder) joined(now time.Time) {
 	clear(rc.join)
-	for p := range rc.postponed {
+	for p := range rc.postponed.paths {
 		rc.inspector.markDirty(p, now)
 	}
 }

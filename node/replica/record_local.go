@@ -23,20 +23,17 @@ func (rc *recorder) postpone(p signature.Path) {
 	if d := rc.pending.all[p]; d != nil {
 		l = targetID{d.dot, d.typ}
 	}
-	rc.postponed[p] = l
+	rc.postponed.put(p, l)
 }
 
-func (rc *recorder) isPostponed(p signature.Path) bool {
-	_, ok := rc.postponed[p]
-	return ok
-}
+func (rc *recorder) isPostponed(p signature.Path) bool { return rc.postponed.has(p) }
 
 // blocksApply reports whether a postponed change is in the way of a pending path. If the target has
 // changed since, the path is inspected again, because it may equal the new one.
 func (rc *recorder) blocksApply(p signature.Path, d *pendingPath) bool {
-	was, other := rc.postponed[p]
+	was, other := rc.postponed.get(p)
 	if is := (targetID{d.dot, d.typ}); other && was != is {
-		rc.postponed[p] = is
+		rc.postponed.put(p, is)
 		rc.inspector.request(p)
 	}
 	return other
@@ -44,8 +41,8 @@ func (rc *recorder) blocksApply(p signature.Path, d *pendingPath) bool {
 
 // forgetPostponed is called when a newer inspection of p takes over.
 func (rc *recorder) forgetPostponed(p signature.Path) {
-	if _, other := rc.postponed[p]; other {
-		delete(rc.postponed, p)
+	if rc.isPostponed(p) {
+		rc.postponed.drop(p)
 		rc.pending.requeue(p)
 	}
 }
@@ -75,8 +72,8 @@ func (rc *recorder) keepLocal(r signature.Record, found signature.Inspection, fx
 // giveUpLocal makes the paths of a unit pending at which a change was kept over the winning version. A swap replaces those
 // too, and nobody would fetch their contents otherwise.
 func (rc *recorder) giveUpLocal(unit string, fx *Effects) {
-	for _, p := range slices.Sorted(maps.Keys(rc.pending.local)) {
-		if r := rc.get(p); rc.inUnit(p, unit) && !r.Applied.Version.Dot.IsZero() {
+	for _, p := range slices.Sorted(maps.Keys(rc.pending.local.in(unit))) {
+		if r := rc.get(p); !r.Applied.Version.Dot.IsZero() {
 			r.Applied = signature.Applied{Form: signature.Local}
 			rc.put(r)
 			fx.Save = true
@@ -96,24 +93,19 @@ func (rc *recorder) cannotBeUndone(r signature.Record, found signature.Inspectio
 		rc.isUnshared(signature.Applied{Version: t.Version, Form: t.Form})
 }
 
-// keptLocal returns the changes that keepLocal has noted, unless this node is still receive-only.
-func (rc *recorder) keptLocal(yield func(signature.Record) bool) {
+// keptLocal returns the paths of a unit at which keepLocal has noted a change, unless this node is still receive-only.
+// The unit "" stands for all outside of units.
+func (rc *recorder) keptLocal(unit string) []signature.Path {
 	if rc.cfg.ReceiveOnly {
-		return
+		return nil
 	}
-	for _, p := range slices.Sorted(maps.Keys(rc.pending.local)) {
-		if !yield(rc.get(p)) {
-			return
-		}
-	}
+	return slices.Sorted(maps.Keys(rc.pending.local.in(unit)))
 }
 
 // retryRejected inspects the changes again that were made while another node held the unit.
 func (rc *recorder) retryRejected(now time.Time, unit string) {
-	for r := range rc.keptLocal {
-		if rc.inUnit(r.Path, unit) {
-			rc.retryLocal(now, r)
-		}
+	for _, p := range rc.keptLocal(unit) {
+		rc.retryLocal(now, rc.get(p))
 	}
 }
 
@@ -139,7 +131,7 @@ func (rc *recorder) reviewLocal(now time.Time, fx *Effects) {
 	rc.retryLater = nil
 	slices.Sort(later)
 	for _, p := range slices.Compact(later) {
-		if rc.pending.local[p] {
+		if rc.pending.local.has(p) {
 			rc.retryLocal(now, rc.get(p))
 		}
 	}
@@ -147,13 +139,24 @@ func (rc *recorder) reviewLocal(now time.Time, fx *Effects) {
 		return
 	}
 	rc.reviewDue = false
-	for r := range rc.keptLocal {
-		switch unit, is := rc.units.authority(r.Path); {
+	if rc.cfg.ReceiveOnly {
+		return
+	}
+	for _, unit := range slices.Sorted(maps.Keys(rc.pending.local.units)) {
+		switch is := rc.units.leases[unit].authority; {
+		case !rc.cfg.Leased || unit == "" || is == Author:
+			rc.retryUnlessReplaced(now, unit)
 		case is == AuthorityUnknown:
 			rc.units.askAuthority(unit, fx)
-		case is == Foreign: // setAuthority retries it when that ends
-		case r.OnDisk.Type == signature.File && rc.pending.all[r.Path] != nil: // it may be corrupt, and is replaced anyway
-		default:
+		case is == Foreign: // setAuthority retries them when that ends
+		}
+	}
+}
+
+// retryUnlessReplaced leaves out the files that are pending. Those may be corrupt, and are replaced anyway.
+func (rc *recorder) retryUnlessReplaced(now time.Time, unit string) {
+	for _, p := range rc.keptLocal(unit) {
+		if r := rc.get(p); r.OnDisk.Type != signature.File || rc.pending.all[p] == nil {
 			rc.retryLocal(now, r)
 		}
 	}

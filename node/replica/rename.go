@@ -176,7 +176,7 @@ func (rn *renamer) anyBusy(match func(signature.Path) bool) bool {
 	in := rn.inspector
 	for _, paths := range []iter.Seq[signature.Path]{
 		maps.Keys(in.running), maps.Keys(in.dirty.at), maps.Keys(in.vanished), maps.Keys(in.changing),
-		maps.Keys(rn.recorder.postponed), maps.Keys(rn.pending.retry), maps.Keys(rn.applier.active), maps.Keys(rn.applier.inSwap),
+		rn.recorder.postponed.paths, maps.Keys(rn.pending.retry), maps.Keys(rn.applier.active), maps.Keys(rn.applier.inSwap),
 	} {
 		for p := range paths {
 			if match(p) {

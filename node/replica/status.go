@@ -57,7 +57,7 @@ func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 	switch {
 	case d != nil && c.points.stages(p):
 		return InFlight, "its unit " + waitsForPoint
-	case d != nil && c.pending.blocked[p]:
+	case d != nil && c.pending.blocked.has(p):
 		why, _ := c.units.blocked(p)
 		return Deferred, "its unit " + why
 	case c.pending.has(r) && c.brake.holds(r):
@@ -71,7 +71,7 @@ func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 		return InFlight, "listed, and not landed yet"
 	case c.applier.reserved(p), c.inspector.running[p] > 0, c.inspector.dirty.has(p), c.inspector.unsettled(p):
 		return InFlight, "being inspected"
-	case c.pending.local[p]:
+	case c.pending.local.has(p):
 		return LocalOnly, "changed there, where the tree is receive-only or another holds the unit"
 	case c.recorder.isPostponed(p):
 		return LocalOnly, "found there, and not known yet whether that node may change it"
@@ -93,8 +93,8 @@ func (in *inspector) unsettled(p signature.Path) bool {
 func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signature.Path, more bool) {
 	some := map[signature.Path]bool{}
 	for _, all := range []iter.Seq[signature.Path]{
-		maps.Keys(c.comparer.disputes), c.failedPaths(), maps.Keys(c.conflicts.open), maps.Keys(c.pending.blocked), maps.Keys(c.brake.braked),
-		maps.Keys(c.pending.local), maps.Keys(c.pending.xattrsDropped), maps.Keys(c.recorder.postponed), maps.Keys(c.pending.all),
+		maps.Keys(c.comparer.disputes), c.failedPaths(), maps.Keys(c.conflicts.open), c.pending.blocked.paths, maps.Keys(c.brake.braked),
+		c.pending.local.paths, maps.Keys(c.pending.xattrsDropped), c.recorder.postponed.paths, maps.Keys(c.pending.all),
 	} {
 		first, left := firstOf(all, max-len(some), func(p signature.Path) bool { return p != "" && !some[p] && keep(p) })
 		for _, p := range first {
@@ -208,7 +208,7 @@ func (c *Core) Busy() (n int, since time.Time) {
 
 // Local lists what was changed here on a receive-only node, at most max paths.
 func (c *Core) Local(max int) []signature.Path {
-	all := slices.Sorted(maps.Keys(c.pending.local))
+	all := slices.Sorted(c.pending.local.paths)
 	return all[:min(len(all), max)]
 }
 

@@ -114,6 +114,7 @@ func (us *unitSet) noteClaim(name string) {
 // setAuthority notes who holds a unit, and inspects the changes again that waited for that.
 func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 	was, held := us.heldTerm(ev.Unit)
+	renewed := ev.Is == Author && us.leases[ev.Unit].authority == Author
 	l := unitLease{authority: ev.Is, held: ev.Held, live: ev.Live, claimed: us.leases[ev.Unit].claimed}
 	if ev.Held {
 		l.term = us.termOf(ev, was, held)
@@ -127,9 +128,11 @@ func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 		}
 		us.points.takeRun(now, ev.Unit, fx)
 	}
-	for p := range us.recorder.postponed {
+	if renewed { // twice a second while a backlog lasts, and nothing has waited for it
+		return
+	}
+	for p := range us.recorder.postponed.in(ev.Unit) {
 		switch {
-		case !us.inUnit(p, ev.Unit):
 		case ev.Is == AuthorityUnknown:
 			us.askAuthority(ev.Unit, fx)
 			return

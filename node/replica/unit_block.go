@@ -76,8 +76,13 @@ func (us *unitSet) fetchesAhead(p signature.Path) bool {
 
 // setBlocked replaces the owner's reasons to block units.
 func (us *unitSet) setBlocked(reasons map[string]string) {
+	was := us.blockedByOwner
 	us.blockedByOwner = reasons
-	us.pending.requeueUnblocked()
+	for name, why := range was {
+		if reasons[name] != why {
+			us.pending.requeueUnblocked(name)
+		}
+	}
 }
 
 // HoldUnit: an operator blocks a unit on this node, or unblocks it.
@@ -99,8 +104,8 @@ func (us *unitSet) hold(ev HoldUnit, fx *Effects) {
 	u := us.ensure(ev.Unit)
 	before := u.whyBlocked()
 	u.hold, fx.Save = ev.On, true
-	us.pending.requeueUnblocked()    // a swap's contents may be fetched again
-	u.retry, u.rest = time.Time{}, 0 // the operator expects a try at once
+	us.pending.requeueUnblocked(ev.Unit) // a swap's contents may be fetched again
+	u.retry, u.rest = time.Time{}, 0     // the operator expects a try at once
 	us.noticeBlocked(u, before, fx)
 }
 
@@ -110,7 +115,7 @@ func (us *unitSet) noticeBlocked(u *splitUnit, before string, fx *Effects) {
 	if why := u.whyBlocked(); why != before {
 		if why == "" {
 			why = "goes on"
-			us.pending.requeueUnblocked()
+			us.pending.requeueUnblocked(u.name)
 		}
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeUnit, Path: unitFolder(u.name), Text: why})
 	}

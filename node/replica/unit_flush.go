@@ -33,7 +33,7 @@ func (c *Core) IsFlushed(f Flush) bool {
 		return true
 	case in.firstScan.running && !in.firstScan.scanned && in.awaited[dir] == 0, in.expressScans.leftIn(dir) > 0:
 		return false
-	case anyWithin(c.recorder.postponed, dir), anyWithin(c.renames.held, dir):
+	case len(c.recorder.postponed.in(f.Unit)) > 0, anyWithin(c.renames.held, dir):
 		return false
 	}
 	scanCounts := func(p signature.Path) bool { return (p != "" || found) && in.awaited[dir] == 0 } // an express scan replaces it

@@ -22,7 +22,7 @@ func (c *Core) Outdated(name string, nodes []signature.NodeID) (by signature.Nod
 	}
 	var first signature.Path
 	for p, s := range c.pending.retry {
-		if d := c.pending.byUnit[name][p]; d != nil && s.why == NotReceived && slices.Contains(nodes, d.dot.Actor.Node) && (first == "" || p < first) {
+		if d := c.pending.byUnit.in(name)[p]; d != nil && s.why == NotReceived && slices.Contains(nodes, d.dot.Actor.Node) && (first == "" || p < first) {
 			first, by, why = p, d.dot.Actor.Node, fmt.Sprintf("%s %s: %v", p.Quote(), s.why, s.err)
 		}
 	}
@@ -38,7 +38,7 @@ func (c *Core) Outdated(name string, nodes []signature.NodeID) (by signature.Nod
 
 // brakesIn reports whether a node's deletions in a unit are held back.
 func (c *Core) brakesIn(name string, id signature.NodeID) bool {
-	for _, d := range c.pending.byUnit[name] {
+	for _, d := range c.pending.byUnit.in(name) {
 		if d.dot.Actor.Node == id && c.brake.stops(d.stake) {
 			return true
 		}

@@ -58,8 +58,8 @@ func (us *unitSet) reclaim(now time.Time, u *splitUnit, fx *Effects) {
 
 // diskIsIndexed reports whether the index has what the scan has found in a unit. That is postponed during a join.
 func (us *unitSet) diskIsIndexed(name string) bool {
-	for p := range us.recorder.postponed {
-		if _, busy := us.inspector.changing[p]; !busy && !us.pending.retry[p].inspection && us.inUnit(p, name) {
+	for p := range us.recorder.postponed.in(name) {
+		if _, busy := us.inspector.changing[p]; !busy && !us.pending.retry[p].inspection {
 			return false
 		}
 	}

@@ -172,7 +172,7 @@ func (us *unitSet) swapAdvances(name string) bool {
 // applied path by path.
 func (us *unitSet) absent(name string) bool {
 	folder := unitFolder(name)
-	found := folder != "" && us.get(folder).OnDisk.Exists() || anyWithin(us.recorder.postponed, folder) // as all is during a join
+	found := folder != "" && us.get(folder).OnDisk.Exists() || len(us.recorder.postponed.in(name)) > 0 // as all is during a join
 	if !found {
 		us.ix.Ascend(folder, func(r signature.Record) bool {
 			found = r.OnDisk.Exists()
@@ -267,7 +267,7 @@ func (us *unitSet) swapped(now time.Time, ev Swapped, fx *Effects) {
 	if parent, ok := unitFolder(u.name).Parent(); ok {
 		us.echo.touch(parent)
 	}
-	for p := range us.pending.byUnit[u.name] {
+	for p := range us.pending.byUnit.in(u.name) {
 		us.pending.requeue(p)
 	}
 	if !ev.Done {
@@ -323,7 +323,7 @@ func (us *unitSet) endSwap(u *splitUnit, fx *Effects) {
 	fx.Save = true
 	us.noticeBlocked(u, before, fx)
 	us.inspector.scan(unitFolder(u.name)) // changes made meanwhile were not recorded
-	for p := range us.pending.byUnit[u.name] {
+	for p := range us.pending.byUnit.in(u.name) {
 		us.pending.review(p)
 	}
 }

@@ -67,7 +67,7 @@ func TestQuiesce(t *testing.T) {
 	if !asked["a/x"] || !asked["a/hot"] || asked["b/x"] {
 		t.Errorf("looked at %v", asked)
 	}
-	if part := c.Progress("a", nil); part.Uninspected != len(inspections) {
+	if part := c.Inspecting("a"); part.Uninspected != len(inspections) {
 		t.Errorf("%+v, of %d looks", part, len(inspections))
 	}
 }

@@ -3,18 +3,14 @@ package tree
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/clsync/clsync/node/control"
-	"github.com/clsync/clsync/node/failover"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
-	"github.com/clsync/clsync/node/unit"
-	"github.com/clsync/clsync/node/workload"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/index"
@@ -177,58 +173,4 @@ func (t *Tree) lag(now time.Time, l replica.Lag) control.Lag {
 		out.Seconds = now.Sub(l.Since).Seconds()
 	}
 	return out
-}
-
-// UnitStatus describes a unit for "clsync units".
-func (t *Tree) UnitStatus(ctx context.Context, u unit.Name) (control.Unit, error) {
-	s := control.Unit{Tree: t.Name, Unit: string(u), Here: "-"}
-	s.Closed = t.Units.WhyBlocked(ctx, u, failover.MaxAnswerAge)
-	switch {
-	case !t.HasHook(workload.Running):
-	case s.Closed == "":
-		s.Here = "stands still"
-	case s.Closed == failover.RunsHere:
-		s.Here = "runs"
-	default:
-		switch runs, err := t.Units.Hooks.IsRunning(ctx, u); {
-		case err != nil:
-			s.Here = "unknown"
-		case runs:
-			s.Here = "runs"
-		default:
-			s.Here = "stands still"
-		}
-	}
-	if t.Config().Lease {
-		var err error
-		if s.Lease, err = t.Units.Leases.Status(ctx, t.Name, u); err != nil {
-			return s, err
-		}
-	}
-	if s.Closed == "" {
-		s.Closed = t.Notifier.WhyBlocked(u)
-	}
-	s.LastRun = t.Operations.LastRun(u)
-	err := t.Call(ctx, func() {
-		s.Held, s.Behind = t.Splits.WhyBlocked(string(u)), t.Units.Points.Behind(clock.Now(), u)
-		if t.core.Undecided(string(u)) {
-			for _, side := range t.core.SplitSides(string(u)) {
-				s.Sides = append(s.Sides, t.Splits.UnitSide(side))
-			}
-		}
-		for _, d := range slices.Backward(t.core.Decisions(string(u))) {
-			s.Decisions = append(s.Decisions, control.Decision{When: time.Unix(0, d.When).UTC(), Case: hex.EncodeToString(d.Case[:]),
-				By: t.node.KnownName(d.Dot.Actor.Node), Winner: t.node.KnownName(d.Winner), Why: d.Why})
-		}
-		part := t.core.Progress(string(u), nil)
-		if !part.Since.IsZero() {
-			s.Seconds = max(0, clock.Now().Sub(part.Since).Seconds())
-		}
-		s.Pending, s.PendingBytes, s.Undecided = int64(part.Pending), part.PendingBytes, int64(part.Conflicts)
-		s.Waiting, s.Local = int64(part.Waiting), int64(part.Local)
-		for _, b := range part.Stuck {
-			s.Blocked = append(s.Blocked, control.PathNote{Path: string(b.Path), Reason: shell.StuckText(b), Since: b.Since})
-		}
-	})
-	return s, err
 }

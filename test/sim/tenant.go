@@ -185,7 +185,7 @@ func (n *tenant) settle(wait waiter, quiet bool) (k signature.VersionVector, unr
 	}
 	n.inbox = append(n.inbox, replica.Await{Folder: n.unit.folder(), On: true})
 	wait(forever, func() bool {
-		part := n.core.Progress(n.unit.name, nil)
+		part := n.core.Inspecting(n.unit.name)
 		return len(n.inbox) == 0 && part.Scans == 0 && (part.Uninspected == part.Unread || !quiet)
 	})
 	_, unread = n.core.FirstUnread(n.unit.name)
