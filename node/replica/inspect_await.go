@@ -85,12 +85,15 @@ func (in *inspector) batchSize(now time.Time) (size int, paced bool) {
 	}
 	paced = true
 	for dir := range in.urgentFolders() {
-		due := in.dueWithin(dir, inspectBatch)
-		if len(due) < inspectBatch {
-			in.hurriedAt = now
+		due, frozen := 0, in.quiesced[dir]
+		for p := range in.dirty.dueWithin(dir) {
+			paced = paced && (!frozen || in.running[p] > 0)
+			if due++; due == inspectBatch {
+				break
+			}
 		}
-		if in.quiesced[dir] && slices.ContainsFunc(due, func(p signature.Path) bool { return in.running[p] == 0 }) {
-			paced = false
+		if due < inspectBatch {
+			in.hurriedAt = now
 		}
 	}
 	if leftOf(hurriedFor, now.Sub(in.hurriedAt)) > 0 {
@@ -124,14 +127,12 @@ func (in *inspector) unitShares(full signature.Path, bulk bool) (paths []signatu
 	return paths
 }
 
-// dueWithin returns the first n due paths of a folder, which is not the root.
+// dueWithin returns the first n due paths of a folder.
 func (in *inspector) dueWithin(dir signature.Path, n int) (paths []signature.Path) {
-	in.dirty.ready.AscendRange(dir+"/", pastFolder(dir), func(p signature.Path) bool {
-		paths = append(paths, p)
-		return len(paths) < n
-	})
-	if len(paths) < n && in.dirty.ready.Has(dir) {
-		paths = append(paths, dir)
+	for p := range in.dirty.dueWithin(dir) {
+		if paths = append(paths, p); len(paths) == n {
+			break
+		}
 	}
 	return paths
 }

@@ -70,10 +70,10 @@ func (in *inspector) warm(now time.Time, p signature.Path, found signature.Inspe
 	}
 }
 
-// countHot counts the dirty paths beneath dir that wait because they keep changing.
-func (in *inspector) countHot(dir signature.Path) (n int) {
-	for p, at := range in.dirty.at {
-		if at.After(in.now) && within(p, dir) && (in.hot[p].coolsAt().After(in.now) || in.changing[p].until.After(in.now)) {
+// countHot counts those of some dirty paths that wait because they keep changing.
+func (in *inspector) countHot(dirty map[signature.Path]time.Time) (n int) {
+	for p, at := range dirty {
+		if at.After(in.now) && (in.hot[p].coolsAt().After(in.now) || in.changing[p].until.After(in.now)) {
 			n++
 		}
 	}
@@ -176,10 +176,8 @@ func (in *inspector) quiesce(ev Quiesce) {
 		return
 	}
 	in.quiesced[ev.Folder] = true
-	for p, at := range in.dirty.at {
-		if in.isQuiesced(p) {
-			in.markDirty(p, at)
-		}
+	for p, at := range in.dirty.laterWithin(ev.Folder) {
+		in.markDirty(p, at)
 	}
 }
 

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"container/heap"
+	"iter"
 	"time"
 
 	"github.com/google/btree"
@@ -48,6 +49,35 @@ func (s *schedule) drop(p signature.Path) {
 		delete(s.at, p)
 		s.ready.Delete(p)
 	}
+}
+
+// dueWithin yields those paths of a folder that were found due, and then the folder itself if it was. "" is the root.
+func (s *schedule) dueWithin(dir signature.Path) iter.Seq[signature.Path] {
+	return func(yield func(signature.Path) bool) {
+		if dir == "" {
+			s.ready.Ascend(yield)
+			return
+		}
+		more := true
+		s.ready.AscendRange(dir+"/", pastFolder(dir), func(p signature.Path) bool {
+			more = yield(p)
+			return more
+		})
+		if more && s.ready.Has(dir) {
+			yield(dir)
+		}
+	}
+}
+
+// laterWithin returns the other paths of a folder, with their times. The heap is searched much faster than the map.
+func (s *schedule) laterWithin(dir signature.Path) map[signature.Path]time.Time {
+	later := map[signature.Path]time.Time{}
+	for _, m := range s.rest {
+		if within(m.path, dir) && s.has(m.path) && !s.ready.Has(m.path) {
+			later[m.path] = s.at[m.path]
+		}
+	}
+	return later
 }
 
 // due yields the due paths, and returns when the next one is due, or zero. yield must not change

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -16,7 +17,7 @@ func TestSchedule(t *testing.T) {
 		s, plain := newSchedule(), map[signature.Path]time.Time{}
 		now := epoch
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
-			p := signature.Path(rapid.SampledFrom([]string{"a", "b", "c", "d"}).Draw(t, "path"))
+			p := signature.Path(rapid.SampledFrom([]string{"a", "a/b", "a/b/c", "a.b", "b"}).Draw(t, "path"))
 			switch rapid.IntRange(0, 3).Draw(t, "what") {
 			case 0:
 				var at time.Time
@@ -49,6 +50,13 @@ func TestSchedule(t *testing.T) {
 				})
 				if !slices.Equal(got, want) || !next.Equal(first) {
 					t.Fatalf("due %v and next %v, want %v and %v", got, next, want, first)
+				}
+			}
+			for _, dir := range []signature.Path{"", p} {
+				got := slices.AppendSeq(slices.Collect(s.dueWithin(dir)), maps.Keys(s.laterWithin(dir)))
+				want := slices.DeleteFunc(slices.Sorted(maps.Keys(plain)), func(q signature.Path) bool { return !within(q, dir) })
+				if slices.Sort(got); !slices.Equal(got, want) {
+					t.Fatalf("within %q: %v, want %v", dir, got, want)
 				}
 			}
 			if _, ok := plain[p]; s.has(p) != ok || s.len() != len(plain) {

@@ -128,12 +128,17 @@ type Inspecting struct {
 	Scans       int // under way or asked for, that may find something here
 }
 
-// Inspecting goes through the dirty paths of all units, which is why it is no part of Progress.
+// Inspecting is polled for each unit that is awaited, so it must be quick beside a backlog.
 func (c *Core) Inspecting(name string) Inspecting {
 	in, dir := c.inspector, unitFolder(name)
+	later := in.dirty.laterWithin(dir)
+	dirty := len(later)
+	for range in.dirty.dueWithin(dir) {
+		dirty++
+	}
 	return Inspecting{
-		Uninspected: countWithin(in.dirty.at, dir) - c.dirtyMounts(dir) + countWithin(in.running, dir) + countWithin(in.vanished, dir),
-		Hot:         in.countHot(dir),
+		Uninspected: dirty - c.dirtyMounts(dir) + countWithin(in.running, dir) + countWithin(in.vanished, dir),
+		Hot:         in.countHot(later),
 		Unread:      c.countRetries(dir, c.isUnread),
 		Scans:       in.scansLeftFor(dir),
 	}

@@ -93,8 +93,7 @@ func (us *unitSet) isAsking(p signature.Path) bool {
 // NeedsAuthority reports whether further changes in a unit are about to be recorded.
 func (c *Core) NeedsAuthority(name string) bool {
 	in, dir := c.inspector, unitFolder(name)
-	due := in.Backlog() > 0 && (dir == "" || len(in.dueWithin(dir, 1)) > 0)
-	return due || anyWithin(in.running, dir) || anyWithin(in.changing, dir) || anyWithin(in.scans.running, dir) || anyWithin(in.vanished, dir)
+	return len(in.dueWithin(dir, 1)) > 0 || anyWithin(in.running, dir) || anyWithin(in.changing, dir) || anyWithin(in.scans.running, dir) || anyWithin(in.vanished, dir)
 }
 
 // isBeaten reports whether a saved term has lost before the core was told of it. Its divergences went with its branch, and
