@@ -14,8 +14,8 @@ import (
 	"github.com/clsync/clsync/node/unit"
 )
 
-// Units returns the units of a tree, or of all.
-func (n *Node) Units(ctx context.Context, tree string) ([]control.Unit, error) {
+// Units returns the units of a tree, or of all. Unless only is empty, it returns just those of that name.
+func (n *Node) Units(ctx context.Context, tree, only string) ([]control.Unit, error) {
 	n.awaitStarted(ctx, startWait, named(tree))
 	all := []control.Unit{}
 	found := false
@@ -27,6 +27,9 @@ func (n *Node) Units(ctx context.Context, tree string) ([]control.Unit, error) {
 		names, err := t.Units.Names(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("tree %s: %w", t.Name, err)
+		}
+		if only != "" {
+			names = slices.DeleteFunc(names, func(u unit.Name) bool { return string(u) != only })
 		}
 		some, err := t.UnitStatuses(ctx, names)
 		if err != nil {

@@ -54,7 +54,7 @@ func (n *Node) Drain(ctx context.Context, on bool) (control.Drain, error) {
 	if err != nil || !on {
 		return d, err
 	}
-	units, err := n.Units(ctx, "")
+	units, err := n.Units(ctx, "", "")
 	if err != nil {
 		return d, err
 	}

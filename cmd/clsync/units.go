@@ -102,15 +102,9 @@ func (a *app) withUnit(tree *string, do func(*cobra.Command, *control.Client, []
 
 // findUnit returns the unit of that name, in the tree named or in the only one that has it.
 func findUnit(c *cobra.Command, client *control.Client, tree, name string) (control.Unit, error) {
-	all, err := client.Units(c.Context(), tree)
+	found, err := client.UnitsNamed(c.Context(), tree, name)
 	if err != nil {
 		return control.Unit{}, err
-	}
-	var found []control.Unit
-	for _, u := range all {
-		if u.Unit == control.Escape(name) {
-			found = append(found, u)
-		}
 	}
 	switch len(found) {
 	case 1:

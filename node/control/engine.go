@@ -34,8 +34,8 @@ type Engine interface {
 	// ReleaseBrake applies the deletions braked here in a tree or, with undo, restores the paths on
 	// all nodes. It returns what was braked.
 	ReleaseBrake(ctx context.Context, tree string, undo bool) (Brake, error)
-	// Units returns the units of a tree, or of all, with what is going on in each.
-	Units(ctx context.Context, tree string) ([]Unit, error)
+	// Units returns the units of a tree, or of all, with what is going on in each. A name in only leaves out all others.
+	Units(ctx context.Context, tree, only string) ([]Unit, error)
 	// LastRun returns the latest handover or checkpoint of a unit; nil: there was none.
 	LastRun(ctx context.Context, tree, unit string) (*UnitRun, error)
 	// HandOver begins to move a running unit to another node, and continues if the caller disconnects;

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 )
 
@@ -164,7 +165,12 @@ type (
 )
 
 func (s *Server) units(r *http.Request) (any, error) {
-	all, err := s.engine.Units(r.Context(), r.URL.Query().Get("tree"))
+	q := r.URL.Query()
+	name, err := Unescape(q.Get("unit"))
+	if err != nil {
+		return nil, errBadRequest
+	}
+	all, err := s.engine.Units(r.Context(), q.Get("tree"), name)
 	each(&all, (*Unit).escape)
 	return unitList{all}, err
 }
@@ -274,6 +280,13 @@ func (c *Client) Units(ctx context.Context, tree string) ([]Unit, error) {
 	var l unitList
 	err := c.ask(ctx, http.MethodGet, "/v1/units?"+url.Values{"tree": {tree}}.Encode(), nil, &l)
 	return l.Units, err
+}
+
+// UnitsNamed is Units for one name. It spares the daemon the hooks of all other units.
+func (c *Client) UnitsNamed(ctx context.Context, tree, unit string) ([]Unit, error) {
+	var l unitList
+	err := c.ask(ctx, http.MethodGet, "/v1/units?"+url.Values{"tree": {tree}, "unit": {Escape(unit)}}.Encode(), nil, &l)
+	return slices.DeleteFunc(l.Units, func(u Unit) bool { return u.Unit != Escape(unit) }), err // the first release lists all
 }
 
 // LastRun asks how the latest handover or checkpoint of a unit goes, or went.

@@ -169,6 +169,7 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 	}
 	c.now = now
 	clear(c.pending.requeued)
+	clear(c.peers.behind)
 	c.renames.complete(now, ev, &fx)
 	c.handle(now, ev, &fx)
 	c.advance(now, &fx)

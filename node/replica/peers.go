@@ -20,6 +20,7 @@ type peerSet struct {
 	unreachable map[signature.NodeID]bool
 	lastKnown   map[signature.NodeID]signature.VersionVector // what a node knew when it disconnected
 	lags        map[signature.NodeID][]lagSample
+	behind      map[signature.NodeID]map[string]bool // see unitsBehind
 	tail        tailCount
 	request     relayRequest
 	compared    compared
@@ -35,6 +36,7 @@ func newPeerSet(c *Core, s Start) *peerSet {
 		unreachable: map[signature.NodeID]bool{},
 		lastKnown:   map[signature.NodeID]signature.VersionVector{},
 		lags:        map[signature.NodeID][]lagSample{},
+		behind:      map[signature.NodeID]map[string]bool{},
 	}
 }
 

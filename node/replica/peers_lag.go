@@ -180,12 +180,7 @@ func (c *Core) Unshared(name string) time.Time {
 	}
 	var nearest time.Time
 	for id := range c.peers.members {
-		lacks, n := false, 0
-		c.ix.Since(c.peers.appliedBy(id), func(r signature.Record) bool {
-			lacks, n = c.inUnit(r.Path, name), n+1
-			return !lacks && n < maxLag
-		})
-		if !lacks || len(c.peers.lags[id]) == 0 {
+		if len(c.peers.lags[id]) == 0 || !c.peers.unitsBehind(id)[name] {
 			return oldest.at
 		}
 		if at := c.peers.lags[id][0].at; at.After(nearest) {
@@ -196,4 +191,21 @@ func (c *Core) Unshared(name string) time.Time {
 		oldest.by(nearest)
 	}
 	return oldest.at
+}
+
+// unitsBehind returns the units of the first maxLag paths that a node has not applied. A list of units asks for
+// each, so the answer is kept until the next step.
+func (ps *peerSet) unitsBehind(id signature.NodeID) map[string]bool {
+	if ps.behind[id] == nil {
+		names, n := map[string]bool{}, 0
+		ps.ix.Since(ps.appliedBy(id), func(r signature.Record) bool {
+			if name, ok := ps.cfg.Unit(r.Path); ok {
+				names[name] = true
+			}
+			n++
+			return n < maxLag
+		})
+		ps.behind[id] = names
+	}
+	return ps.behind[id]
 }

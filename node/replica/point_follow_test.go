@@ -279,30 +279,31 @@ func TestLinkLosesItsMateBeforeAPoint(t *testing.T) {
 	f.is(t, "afterwards", true, 0)
 }
 
+// runner returns a function by which the peer changes some paths, and then makes points of some units.
+func (g *rig) runner() func(paths []signature.Path, kind signature.Type, points ...signature.Path) {
+	seq := 0
+	return func(paths []signature.Path, kind signature.Type, points ...signature.Path) {
+		var cs signature.Changeset
+		for _, p := range paths {
+			seq++
+			cs.Paths = append(cs.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{benchVersion(seq, kind)}})
+		}
+		seq++
+		cs.Known = signature.VersionVector{benchPeer: uint64(seq)}
+		for _, u := range points {
+			cs.Runs = append(cs.Runs, signature.Run{Unit: string(u), Node: benchPeer.Node, Round: uint64(seq), Running: true, Point: cs.Known})
+		}
+		g.play(ChangesetIn{From: benchPeer.Node, Changeset: cs})
+	}
+}
+
 // Many idle containers are followed while another gets many files. Each must not look through those.
 func TestFollowedUnitsDoNotMultiplyWork_I12(t *testing.T) {
 	const files = 3000
 	work := func(idle int) int {
 		g, matches := newRig(t), 0
-		g.cfg.Unit = func(p signature.Path) (string, bool) {
-			matches++
-			name, _, _ := strings.Cut(string(p), "/")
-			return name, true
-		}
-		seq := 0
-		send := func(paths []signature.Path, kind signature.Type, points ...signature.Path) {
-			var cs signature.Changeset
-			for _, p := range paths {
-				seq++
-				cs.Paths = append(cs.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{benchVersion(seq, kind)}})
-			}
-			seq++
-			cs.Known = signature.VersionVector{benchPeer: uint64(seq)}
-			for _, u := range points {
-				cs.Runs = append(cs.Runs, signature.Run{Unit: string(u), Node: benchPeer.Node, Round: uint64(seq), Running: true, Point: cs.Known})
-			}
-			g.play(ChangesetIn{From: benchPeer.Node, Changeset: cs})
-		}
+		g.cfg.Unit = topFolders(&matches)
+		send := g.runner()
 		units := []signature.Path{"busy"}
 		for i := range idle {
 			units = append(units, signature.Path(fmt.Sprint("idle", i)))
@@ -310,11 +311,7 @@ func TestFollowedUnitsDoNotMultiplyWork_I12(t *testing.T) {
 		send(units, signature.Folder)
 		send(nil, signature.File, units...)
 		g.ix.reads, matches = 0, 0
-		var many []signature.Path
-		for i := range files {
-			many = append(many, signature.Path(fmt.Sprintf("busy/%04d", i)))
-		}
-		send(many, signature.File)
+		send(benchFiles("busy", files), signature.File)
 		for _, u := range units[1:] {
 			send([]signature.Path{u + "/f"}, signature.File)
 		}

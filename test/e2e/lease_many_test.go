@@ -49,3 +49,20 @@ func TestManyLeasesAtOnce(t *testing.T) {
 	a.Start()
 	allHeld("after a restart")
 }
+
+// A command about one unit runs no hook of the others. A server's start gives one for each container.
+func TestCommandAsksOnlyItsUnit_I12(t *testing.T) {
+	t.Parallel()
+	l := newLeasedOf(t, cluster.Options{}, []string{}, withoutPoints)
+	a := l.Nodes[0]
+	must(t, os.Mkdir(a.Path("c2"), 0o755))
+	l.begin(l.Nodes...)
+	l.WaitIdentical(wait)
+	l.hook("running", "touch "+l.state+"/$CLSYNC_NODE.$CLSYNC_UNIT; false")
+	if l.says(a, "stands still", "units", "show", "c1"); !l.noted(a, "c2").IsZero() {
+		t.Error("c2 was asked whether it runs")
+	}
+	if l.says(a, "c2", "units", "list"); l.noted(a, "c2").IsZero() {
+		t.Error("the list has not asked c2")
+	}
+}

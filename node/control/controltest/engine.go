@@ -73,7 +73,7 @@ func (e *Engine) Nodes(context.Context) ([]control.Node, error) {
 	return slices.Clone(e.nodes), nil
 }
 
-func (e *Engine) Units(context.Context, string) ([]control.Unit, error) {
+func (e *Engine) Units(context.Context, string, string) ([]control.Unit, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.Clone(e.units), nil
