@@ -57,10 +57,11 @@ func idleUnits(b *testing.B, on string, table *report) {
 	hooks := unitHooks(b, on)
 	d := newDaemons(b, on, options{top: "voters = [\"a\", \"b\"]\n", tree: fmt.Sprintf("unit = \"*\"\nlease = true\nhooks = %q\n", hooks)})
 	x, _ := d.trees()
+	begin, what := time.Now(), fmt.Sprintf("%d units of %d files: ", units, sized().files)
 	for i := range units {
 		fill(b, fmt.Sprintf("%s/c%d", x, i), sized().files)
 	}
-	same(b, d, time.Now())
+	table.ours(what+"made while the new voters do not vote yet", "s", seconds(same(b, d, begin)), "")
 	d.rest()
 	for i := range units {
 		_, err := d.nodes[0].client.ClaimUnit(b.Context(), "data", fmt.Sprint("c", i), control.ClaimAsk{})
@@ -70,6 +71,5 @@ func idleUnits(b *testing.B, on string, table *report) {
 	time.Sleep(interval + interval/2) // the first points read the new files again
 	before := used(b)
 	time.Sleep(2 * interval) // the time that is measured
-	what := fmt.Sprintf("%d running units of %d files: CPU of both nodes at rest", units, sized().files)
-	table.ours(what, "% of a core", 100*(used(b)-before).Seconds()/(2*interval).Seconds(), "")
+	table.ours(what+"CPU of both nodes while they run idle", "% of a core", 100*(used(b)-before).Seconds()/(2*interval).Seconds(), "")
 }
