@@ -5,7 +5,7 @@ import "time"
 // maxPollPause is the longest that the end of a unit goes unnoticed.
 const maxPollPause = 30 * time.Second
 
-// A poll says when the hook running is asked again. Asking is most of what an idle container costs, and one that
+// A poll says when the hook running is asked again. Each question starts a program, and a container that
 // shuts down writes files. So each pause is as long as the unit had been unchanged before it. Times are counted since boot.
 type poll struct {
 	asked   time.Duration

@@ -52,7 +52,7 @@ func (m *Maker) LandAhead(ctx context.Context, peers []signature.NodeID) (tried 
 	if !m.Active() || !slices.ContainsFunc(peers, isFarBehind) {
 		return false, nil
 	}
-	if runs, frozen, err := m.runs(ctx); err != nil || !runs || frozen { // then no freeze would be shorter for it
+	if runs, frozen, err := m.runs(ctx); err != nil || !runs || frozen { // it stands still anyway
 		return false, nil
 	}
 	m.MakeNow(ctx)

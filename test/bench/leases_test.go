@@ -68,8 +68,8 @@ func idleUnits(b *testing.B, on string, table *report) {
 		must(b, errors.Join(err, os.WriteFile(fmt.Sprintf("%s/c%d/on", x, i), nil, 0o644)))
 	}
 	awaitFollowed(b, d, units)
-	time.Sleep(interval + interval/2) // the first points read the new files again
+	time.Sleep(interval + interval/2) // past the second points, which read the new files again; nothing is judged by this
 	before := used(b)
-	time.Sleep(2 * interval) // the time that is measured
+	time.Sleep(2 * interval) // the time that is measured: two points of each unit
 	table.ours(what+"CPU of both nodes while they run idle", "% of a core", 100*(used(b)-before).Seconds()/(2*interval).Seconds(), "")
 }
