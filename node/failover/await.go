@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,11 +18,11 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// maxHotBacklog is how many uninspected paths are tolerated in a running unit, which always has some.
+// maxHotBacklog is how many uninspected paths a running unit may have when it counts as scanned. It may never have none.
 const maxHotBacklog = 100
 
 // RecordChanges scans a unit, and waits until its changes are in the index, as far as they can be read.
-// If quiet, the unit is frozen or stopped and every change is awaited; otherwise all but a few, and those that keep changing.
+// If quiet, the unit is frozen or stopped and every change is awaited; otherwise those that the scan has seen, unless they keep changing.
 func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (point.Recorded, error) {
 	if us.tree.Config().Lease {
 		// After a restart the core asks for its term only once it has found a change. That change then waits
@@ -38,10 +39,19 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (po
 		return point.Recorded{}, err
 	}
 	var r point.Recorded
+	var outstanding []signature.Path // listed once, so that later changes prolong nothing; one may stand for a whole folder
+	scanned := false
 	if err := us.tree.Until(ctx, func() string {
-		part := us.tree.Core().Inspecting(string(u))
-		if left := part.Uninspected - part.Unread; part.Scans > 0 || left-part.Hot > maxHotBacklog || quiet && left > 0 {
-			return fmt.Sprintf("%d inspections and %d scans on %s", left, part.Scans, us.tree.Node.Name())
+		if quiet || !scanned {
+			part := us.tree.Core().Inspecting(string(u))
+			if left := part.Uninspected - part.Unread; part.Scans > 0 || left-part.Hot > maxHotBacklog || quiet && left > 0 {
+				return fmt.Sprintf("%d inspections and %d scans on %s", left, part.Scans, us.tree.Node.Name())
+			}
+			scanned, outstanding = true, us.tree.Core().Outstanding(string(u))
+		}
+		outstanding = slices.DeleteFunc(outstanding, func(p signature.Path) bool { return !us.tree.Core().IsOutstanding(p) })
+		if len(outstanding) > 0 {
+			return fmt.Sprintf("the change of %s to be recorded on %s", outstanding[0].Quote(), us.tree.Node.Name())
 		}
 		s, unread := us.tree.Core().FirstUnread(string(u))
 		if s.Retrying {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -33,6 +34,27 @@ func (in *inspector) await(now time.Time, ev Await) {
 	}
 	in.retryUnread(ev.Folder)
 	in.hinted(now, Hinted{Paths: []signature.Path{ev.Folder}, Deep: true})
+}
+
+// Outstanding returns the paths of a unit for which IsOutstanding holds.
+func (c *Core) Outstanding(name string) []signature.Path {
+	in, dir := c.inspector, unitFolder(name)
+	paths := slices.Collect(in.dirty.dueWithin(dir))
+	for _, some := range []iter.Seq[signature.Path]{maps.Keys(in.dirty.laterWithin(dir)), maps.Keys(in.running), maps.Keys(in.vanished)} {
+		paths = slices.AppendSeq(paths, some)
+	}
+	paths = slices.DeleteFunc(paths, func(p signature.Path) bool { return !within(p, dir) || !c.IsOutstanding(p) })
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+// IsOutstanding reports whether a change of p is about to be recorded. That of a path which keeps changing or cannot be read is not.
+func (c *Core) IsOutstanding(p signature.Path) bool {
+	in := c.inspector
+	if _, vanished := in.vanished[p]; vanished {
+		return true
+	}
+	return !in.pending.retry[p].inspection && !in.isHot(p) && (in.running[p] > 0 || in.dirty.has(p) && in.mayFindChange(p, true))
 }
 
 // queueFor returns the queue that a scan of p goes into.

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -96,6 +98,39 @@ func TestAwaitedDeletionPassesAScan_I12(t *testing.T) {
 		b.step(Hinted{Paths: []signature.Path{"c2/d"}})
 		if b.wait(time.Second); b.get(paths[0]).OnDisk.Exists() == tt.passes {
 			t.Errorf("%s: recorded is %v", name, !tt.passes)
+		}
+	}
+}
+
+func TestOutstandingChanges(t *testing.T) {
+	const old = "c2/old"
+	for name, tt := range map[string]struct {
+		do          func(unitBench)
+		outstanding bool
+	}{
+		"it is being read": {func(b unitBench) { b.Step(b.now, b.write(old)) }, true},
+		"it is delayed":    {func(b unitBench) { b.cfg.Delay = time.Second; b.step(b.write(old)) }, true},
+		"it may be renamed": {func(b unitBench) {
+			delete(b.disk, old)
+			b.step(Hinted{Paths: []signature.Path{old}})
+		}, true},
+		"only a recheck is left": {func(b unitBench) { b.step(b.write(old)) }, false},
+		"it keeps changing": {func(b unitBench) {
+			for range 5 {
+				b.step(b.write(old))
+			}
+		}, false},
+		"it cannot be read": {func(b unitBench) {
+			b.disk[old] = signature.Inspection{Err: syscall.EIO}
+			b.step(Hinted{Paths: []signature.Path{old}, Now: true})
+		}, false},
+	} {
+		b := newUnitBench(t)
+		if tt.do(b); b.Inspecting("c2").Uninspected == 0 {
+			t.Errorf("%s: nothing waits", name)
+		}
+		if got := b.Outstanding("c2"); slices.Contains(got, old) != tt.outstanding || len(b.Outstanding("c1")) > 0 {
+			t.Errorf("%s: outstanding are %q, and in the neighbour %q", name, got, b.Outstanding("c1"))
 		}
 	}
 }
