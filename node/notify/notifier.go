@@ -30,9 +30,9 @@ type Notifier struct {
 	tree        *shell.Tree
 	hasMajority func() *bool // returns nil if there are no voters
 
-	paths, others chan queued // events about paths may be very many, so they have their own queue
-	bursts        bursts
-	blockedUnits  map[unit.Name]bool // as last notified; owned by the loop
+	paths, applied, holds, peers *queue // so that very many events of one kind keep no alarm from the operator
+	bursts                       bursts
+	blockedUnits                 map[unit.Name]bool // as last notified; owned by the loop
 
 	mu     sync.Mutex
 	missed map[string]int // dropped events, by hook
@@ -40,10 +40,14 @@ type Notifier struct {
 
 // New returns the Notifier of a tree.
 func New(t *shell.Tree, hasMajority func() *bool) *Notifier {
-	return &Notifier{
-		tree: t, hasMajority: hasMajority, paths: make(chan queued, queueLen), others: make(chan queued, queueLen),
+	pathsTurn, othersTurn := make(chan struct{}, 1), make(chan struct{}, 1)
+	nt := &Notifier{
+		tree: t, hasMajority: hasMajority,
+		paths: newQueue(queueLen, pathsTurn), applied: newQueue(appliedLen, othersTurn), holds: newQueue(queueLen, othersTurn), peers: newQueue(queueLen, othersTurn),
 		bursts: bursts{news: make(chan struct{}, 1)}, blockedUnits: map[unit.Name]bool{},
 	}
+	nt.applied.merges = true
+	return nt
 }
 
 // The event hooks. Only before-apply is waited for.
@@ -61,6 +65,7 @@ const (
 // Limits. A hook that does not keep up misses events, and is told how many.
 const (
 	queueLen      = 64              // events that wait
+	appliedLen    = 4096            // units that wait for after-apply: one upgrade may change them all
 	runEvery      = time.Second     // between two runs of one hook
 	runBurst      = 10              // runs that may exceed that rate
 	PeerLostAfter = 5 * time.Second // a quick reconnect is no event
@@ -93,32 +98,19 @@ type eventFacts struct {
 	Majority *bool `json:"majority,omitempty"`
 }
 
-type queued struct {
-	Event
-	when time.Time
-}
-
 // Start starts the notifier's goroutines in g.
 func (nt *Notifier) Start(ctx context.Context, g *errgroup.Group) {
-	g.Go(func() error { return nt.runQueue(ctx, nt.paths) })
-	g.Go(func() error { return nt.runQueue(ctx, nt.others) })
+	for _, q := range []*queue{nt.paths, nt.applied, nt.holds, nt.peers} {
+		g.Go(func() error { return nt.runQueue(ctx, q) })
+	}
 	g.Go(func() error { return nt.runAfterApply(ctx) })
 }
 
 // Notify queues an event if the tree has that hook. It never waits: if the queue is full it drops the
 // event, and the hook's next run gets the count.
 func (nt *Notifier) Notify(ev Event) {
-	if !nt.tree.HasHook(ev.Hook) {
+	if !nt.tree.HasHook(ev.Hook) || nt.queueOf(ev).add(queued{ev, clock.Now()}) {
 		return
-	}
-	queue := nt.others
-	if ev.Path != "" {
-		queue = nt.paths
-	}
-	select {
-	case queue <- queued{ev, clock.Now()}:
-		return
-	default:
 	}
 	nt.mu.Lock()
 	defer nt.mu.Unlock()
@@ -128,6 +120,18 @@ func (nt *Notifier) Notify(ev Event) {
 	if nt.missed[ev.Hook]++; nt.missed[ev.Hook] == 1 {
 		nt.tree.Log.Warn("hook does not keep up: it is told how much it has missed", "hook", ev.Hook)
 	}
+}
+
+func (nt *Notifier) queueOf(ev Event) *queue {
+	switch {
+	case ev.Path != "":
+		return nt.paths
+	case ev.Hook == afterApply:
+		return nt.applied
+	case ev.Hook == OnHeld || ev.Hook == OnResolved:
+		return nt.holds
+	}
+	return nt.peers
 }
 
 // NotifyPath queues an event for a notice of the core about a path.
@@ -153,20 +157,23 @@ func (nt *Notifier) NotifyBlocked(u unit.Name, blocked bool, what string) {
 }
 
 // runQueue runs the hooks for the events of a queue, one at a time.
-func (nt *Notifier) runQueue(ctx context.Context, queue <-chan queued) error {
+func (nt *Notifier) runQueue(ctx context.Context, q *queue) error {
 	limits := map[string]*rate.Limiter{}
 	for {
-		var w queued
-		select {
-		case <-ctx.Done():
+		w, ok := q.next(ctx)
+		if !ok {
 			return nil
-		case w = <-queue:
 		}
 		if limits[w.Hook] == nil {
 			limits[w.Hook] = rate.NewLimiter(rate.Every(runEvery), runBurst)
 		}
 		if limits[w.Hook].Wait(ctx) != nil {
 			return nil // ctx has ended
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case q.turn <- struct{}{}:
 		}
 		nt.mu.Lock()
 		missed := nt.missed[w.Hook]
@@ -175,6 +182,7 @@ func (nt *Notifier) runQueue(ctx context.Context, queue <-chan queued) error {
 		if err := nt.runHook(ctx, w, missed); err != nil && ctx.Err() == nil {
 			nt.tree.Log.Warn("hook failed; nothing waits for it", "hook", w.Hook, "err", err)
 		}
+		<-q.turn
 	}
 }
 

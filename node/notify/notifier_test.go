@@ -4,11 +4,16 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/shell"
@@ -42,7 +47,7 @@ func TestNotifyIsBounded(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 2)
 	go func() { done <- tr.runQueue(ctx, tr.paths) }()
-	go func() { done <- tr.runQueue(ctx, tr.others) }()
+	go func() { done <- tr.runQueue(ctx, tr.peers) }()
 	defer func() {
 		cancel()
 		for range cap(done) {
@@ -68,6 +73,44 @@ func TestNotifyIsBounded(t *testing.T) {
 		if f.Hook != hook || f.Missed != want {
 			t.Errorf("%+v", f)
 		}
+	}
+}
+
+// An upgrade changes many units, again and again, and then a peer dies.
+func TestAlarmsPassTheEndsOfBursts_I12(t *testing.T) {
+	dir := t.TempDir()
+	out := filepath.Join(dir, "out")
+	script := "#!/bin/sh\ncd " + dir + "\nmkdir running || echo overlaps >>out\nsleep 0.02\nrmdir running\necho $CLSYNC_HOOK >>out\n"
+	alarms := []Event{{Hook: OnPeerLost, Peer: "b"}, {Hook: OnHeld, Unit: "c1"}}
+	for _, name := range []string{afterApply, OnPeerLost, OnHeld} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(script), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := &config.Tree{Name: "w", Path: "/w", Hooks: dir, HookTimeout: config.Duration(time.Minute)}
+	nt := New(shell.NewTree(nil, shelltest.Node{}, c, slog.New(slog.DiscardHandler)), func() *bool { return nil })
+	const units = 3 * queueLen
+	for i := range 2 * units {
+		nt.Notify(Event{Hook: afterApply, Unit: unit.Name(fmt.Sprint("c", i%units))})
+	}
+	for _, ev := range alarms {
+		nt.Notify(ev)
+	}
+	if len(nt.missed) > 0 || len(nt.applied.events) != units {
+		t.Fatalf("%d units wait for after-apply; missed: %v", len(nt.applied.events), nt.missed)
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var g errgroup.Group
+	nt.Start(ctx, &g)
+	var ran []string
+	for end := time.Now().Add(time.Minute); !(slices.Contains(ran, OnPeerLost) && slices.Contains(ran, OnHeld)) && time.Now().Before(end); <-time.After(time.Millisecond) {
+		b, _ := os.ReadFile(out) // missing until a hook has run
+		ran = strings.Fields(string(b))
+	}
+	cancel()
+	if err := g.Wait(); err != nil || len(ran) < len(alarms) || len(ran) > queueLen/2 || slices.Contains(ran, "overlaps") {
+		t.Errorf("ran %q: %v", ran, err)
 	}
 }
 
