@@ -135,6 +135,15 @@ func (n *Node) ClaimUnit(ctx context.Context, tree, name string, a control.Claim
 	return t.Units.Claim(ctx, u, a)
 }
 
+// AwaitVacancy waits while this node knows that another holds a unit.
+func (n *Node) AwaitVacancy(ctx context.Context, tree, name string) (waited bool, err error) {
+	t, err := n.treeOfUnit(ctx, tree, unit.Name(name))
+	if err != nil {
+		return false, err
+	}
+	return t.Units.AwaitVacancy(ctx, unit.Name(name))
+}
+
 // YieldUnit releases this node's lease of a unit.
 func (n *Node) YieldUnit(ctx context.Context, tree, name string, a control.YieldAsk) (control.Yielded, error) {
 	u := unit.Name(name)

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -35,10 +37,8 @@ func unitsClaim(a *app) *cobra.Command {
 				if !errors.Is(err, control.ErrRefused) || ask.DryRun || time.Now().After(end) {
 					return err
 				}
-				select {
-				case <-c.Context().Done():
-					return c.Context().Err()
-				case <-time.After(claimAgain):
+				if err := awaitNextClaim(c.Context(), client, tree, args[0], time.Until(end)); err != nil {
+					return err
 				}
 			}
 			if asJSON {
@@ -58,8 +58,28 @@ func unitsClaim(a *app) *cobra.Command {
 	return c
 }
 
-// claimAgain is how long --wait rests between two tries.
-const claimAgain = 300 * time.Millisecond
+// The shortest and the longest time between two tries of --wait. A try also finds out that the unit is gone.
+const (
+	claimAgain  = 300 * time.Millisecond
+	claimAnyway = time.Minute
+)
+
+// awaitNextClaim waits until another try may succeed, or the time that is left has passed.
+func awaitNextClaim(ctx context.Context, client *control.Client, tree, unit string, left time.Duration) error {
+	bounded, cancel := context.WithTimeout(ctx, min(left, claimAnyway))
+	defer cancel()
+	soonest, pause := time.Now().Add(claimAgain), claimAgain
+	// After an error the next try tells whether it matters.
+	if waited, _ := client.AwaitVacancy(bounded, tree, unit); waited {
+		pause = max(time.Until(soonest), rand.N(claimAgain)) // standbys that claim at the same moment would split the votes
+	}
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(pause):
+		return nil
+	}
+}
 
 func claimedText(c control.Claimed) string {
 	var b strings.Builder

@@ -119,6 +119,30 @@ func TestOnlyAnUndoOfTheBrakeMayTakeLong(t *testing.T) {
 	}
 }
 
+// A standby has a waiting claim for each of its containers.
+func TestWaitingClaimsKeepNobodyOut_I12(t *testing.T) {
+	const claims = 100
+	e := sample()
+	c := client(t, serve(t, e, nil))
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for range claims {
+		waiting.Go(func() {
+			if _, err := c.AwaitVacancy(ctx, "www", "c1"); ctx.Err() == nil {
+				t.Errorf("it has not waited: %v", err)
+			}
+		})
+	}
+	for len(e.Asked()) < claims && ctx.Err() == nil {
+		<-time.After(time.Millisecond)
+	}
+	if _, err := c.Status(ctx); err != nil {
+		t.Errorf("with %d waiting: %v", len(e.Asked()), err)
+	}
+}
+
 func TestStatus(t *testing.T) {
 	c := serve(t, sample(), nil)
 	s, err := client(t, c).Status(t.Context())

@@ -48,6 +48,8 @@ type Engine interface {
 	// ClaimUnit makes this node the holder of a unit. When it returns, every change to the unit that
 	// peers can supply has been applied, and no further change is applied into it.
 	ClaimUnit(ctx context.Context, tree, unit string, a ClaimAsk) (Claimed, error)
+	// AwaitVacancy waits while this node knows that another holds a unit, and reports whether it had to.
+	AwaitVacancy(ctx context.Context, tree, unit string) (waited bool, err error)
 	// YieldUnit releases this node's lease of a unit, if it holds one. It is refused while the unit runs here.
 	YieldUnit(ctx context.Context, tree, unit string, a YieldAsk) (Yielded, error)
 	// HoldUnit keeps anything from being applied into a unit on this node, until it is

@@ -27,13 +27,14 @@ type Server struct {
 	log     *slog.Logger
 	access  access
 	socket  *listener
-	metrics net.Listener // nil: on the socket only
+	metrics net.Listener  // nil: on the socket only
+	waiting chan struct{} // a token for each request that waits aside
 }
 
 // Listen opens what the configuration names; from then on clients can connect.
 // Serve must be called, or Close.
 func Listen(c *config.Config, engine Engine, log *slog.Logger) (*Server, error) {
-	s := &Server{engine: engine, log: log, access: access{own: uint32(os.Geteuid()), group: -1}}
+	s := &Server{engine: engine, log: log, access: access{own: uint32(os.Geteuid()), group: -1}, waiting: make(chan struct{}, maxWaiting)}
 	if c.Operators != "" {
 		gid, err := config.GroupID(c.Operators)
 		if err != nil {
@@ -89,7 +90,7 @@ func (s *Server) serve(ctx context.Context, g *errgroup.Group, l net.Listener, h
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			if c, ok := c.(*conn); ok {
-				return context.WithValue(ctx, credKey{}, c.who)
+				return context.WithValue(context.WithValue(ctx, credKey{}, c.who), connKey{}, c)
 			}
 			return ctx
 		},
@@ -111,7 +112,10 @@ func (s *Server) serve(ctx context.Context, g *errgroup.Group, l net.Listener, h
 	})
 }
 
-type credKey struct{}
+type (
+	credKey struct{}
+	connKey struct{}
+)
 
 // handler routes the requests of the control socket.
 func (s *Server) handler(metrics http.Handler) http.Handler {
@@ -144,6 +148,7 @@ func (s *Server) handler(metrics http.Handler) http.Handler {
 	change("POST /v1/resync", s.resync)
 	mux.Handle("POST /v1/verify", s.allow(s.access.mayRead, withoutTimeout(http.HandlerFunc(s.verify))))
 	mux.Handle("POST /v1/units/claim", s.allow(s.access.mayChange, withoutTimeout(answer(s.claim))))
+	mux.Handle("POST /v1/units/await", s.allow(s.access.mayChange, withoutTimeout(s.aside(answer(s.awaitVacancy)))))
 	mux.Handle("POST /v1/units/yield", s.allow(s.access.mayChange, withoutTimeout(answer(s.yieldUnit))))
 	mux.Handle("POST /v1/units/hold", s.allow(s.access.mayChange, withoutTimeout(answer(s.holdUnit))))
 	mux.Handle("POST /v1/units/resolve", s.allow(s.access.mayChange, withoutTimeout(answer(s.resolveUnit))))
@@ -234,6 +239,27 @@ func withoutTimeout(h http.Handler) http.Handler {
 		if err := errors.Join(rc.SetReadDeadline(time.Time{}), rc.SetWriteDeadline(time.Time{})); err != nil {
 			fail(w, err)
 			return
+		}
+		h.ServeHTTP(w, r)
+	})
+}
+
+// maxWaiting bounds the requests that wait aside.
+const maxWaiting = 1024
+
+// aside is for requests that only wait, and may be many. They do not count among maxConns, or they would keep all others out.
+func (s *Server) aside(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case s.waiting <- struct{}{}:
+			defer func() { <-s.waiting }()
+		default:
+			fail(w, fmt.Errorf("%w: %d requests wait already; try again later", ErrRefused, maxWaiting))
+			return
+		}
+		if c, ok := r.Context().Value(connKey{}).(*conn); ok {
+			w.Header().Set("Connection", "close")
+			c.free()
 		}
 		h.ServeHTTP(w, r)
 	})

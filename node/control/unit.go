@@ -151,6 +151,9 @@ type (
 	lastRun struct {
 		Run *UnitRun `json:"run"`
 	}
+	vacancy struct {
+		Waited bool `json:"waited"`
+	}
 	unitRequest struct {
 		Tree     string `json:"tree"` // empty: the one that has the unit
 		Unit     string `json:"unit"` // escaped
@@ -237,6 +240,15 @@ func (s *Server) claim(r *http.Request) (any, error) {
 	return c, err
 }
 
+func (s *Server) awaitVacancy(r *http.Request) (any, error) {
+	v, err := decodeUnit(r)
+	if err != nil {
+		return nil, err
+	}
+	waited, err := s.engine.AwaitVacancy(r.Context(), v.Tree, v.Unit)
+	return vacancy{waited}, err
+}
+
 func (s *Server) yieldUnit(r *http.Request) (any, error) {
 	v, err := decodeUnit(r)
 	if err != nil {
@@ -311,6 +323,13 @@ func (c *Client) ClaimUnit(ctx context.Context, tree, unit string, a ClaimAsk) (
 	var got Claimed
 	err := c.askBy(ctx, &c.noTimeout, http.MethodPost, "/v1/units/claim", unitRequest{Tree: tree, Unit: Escape(unit), Claim: &a}, &got)
 	return got, err
+}
+
+// AwaitVacancy waits while the node knows that another holds a unit, and reports whether it had to. A daemon of the first release fails.
+func (c *Client) AwaitVacancy(ctx context.Context, tree, unit string) (waited bool, err error) {
+	var v vacancy
+	err = c.askBy(ctx, &c.noTimeout, http.MethodPost, "/v1/units/await", unitRequest{Tree: tree, Unit: Escape(unit)}, &v)
+	return v.Waited, err
 }
 
 // YieldUnit releases the node's lease of a unit.

@@ -42,6 +42,7 @@ type Leases struct {
 	voter       *lease.Voter
 	unwritten   map[lease.Unit]bool // grants that the file lacks; the zero unit, that of a Learn, stands for what was learned
 	units       map[lease.Unit]*unitLease
+	watched     map[lease.Unit]chan struct{} // see watchGrant
 	written     map[lease.Unit]time.Duration // the expiries as last written for the guard
 	expiriesDue bool                         // one of them may have changed
 	waits       map[uint64]leaseWait
@@ -108,6 +109,7 @@ func NewLeases(n Node, c *config.Config, log *slog.Logger) (*Leases, error) {
 		node: n, log: log, path: filepath.Join(c.StateDir, "leases.json"), voters: c.Voters, ttl: time.Duration(c.LeaseTTL),
 		calls: make(chan func(context.Context), maxCalls), ended: make(chan struct{}), minoritySince: clock.Now(), lastMinority: clock.Now(),
 		unwritten: map[lease.Unit]bool{}, units: map[lease.Unit]*unitLease{}, views: map[lease.Unit]leaseView{}, waits: map[uint64]leaseWait{}, polls: map[uint64]*poll{},
+		watched: map[lease.Unit]chan struct{}{},
 	}
 	if len(l.voters) == 0 {
 		return l, nil

@@ -90,6 +90,9 @@ func (l *Leases) vote(now time.Duration, from signature.NodeID, a lease.Ask, ans
 	if save {
 		l.unwritten[a.Unit] = true
 	}
+	if a.Verb == lease.Release {
+		l.noteRelease(a.Unit)
+	}
 	if !ans.Yes || !l.unwritten[a.Unit] {
 		answer(ans)
 		return

@@ -1,9 +1,12 @@
 package bench
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"sync"
 	"testing"
 	"time"
 
@@ -40,6 +43,24 @@ func manyLeases(b *testing.B, on string, table *report) {
 	before := used(b)
 	time.Sleep(rest) // the time that is measured
 	table.ours(what+"CPU of three nodes at rest", "% of a core", 100*(used(b)-before).Seconds()/rest.Seconds(), "")
+
+	const waiting = 50
+	standby, stop := context.WithCancel(b.Context())
+	var commands sync.WaitGroup
+	for i := range waiting {
+		commands.Go(func() {
+			out, _ := exec.CommandContext(standby, program(b), "units", "claim", fmt.Sprint("c", i), "--wait", "24h", "--config", d.nodes[1].dir+"/clsync.toml").CombinedOutput()
+			if standby.Err() == nil {
+				b.Errorf("a claim has not waited: %s", out)
+			}
+		})
+	}
+	time.Sleep(rest / 4) // for their start; nothing is judged by this
+	before = used(b)
+	time.Sleep(rest) // the time that is measured
+	table.ours(what+fmt.Sprintf("the same while another node waits for %d, with its commands", waiting), "% of a core", 100*(used(b)-before).Seconds()/rest.Seconds(), "")
+	stop()
+	commands.Wait()
 
 	var took []time.Duration
 	for i := range sized().others {

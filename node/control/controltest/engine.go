@@ -125,6 +125,15 @@ func (e *Engine) ClaimUnit(_ context.Context, tree, unit string, a control.Claim
 	return control.Claimed{}, fmt.Errorf("%w: unit %q", control.ErrNotFound, unit)
 }
 
+// AwaitVacancy waits until the caller gives up.
+func (e *Engine) AwaitVacancy(ctx context.Context, _, unit string) (bool, error) {
+	e.mu.Lock()
+	e.asked = append(e.asked, fmt.Sprintf("await %q", unit))
+	e.mu.Unlock()
+	<-ctx.Done()
+	return true, ctx.Err()
+}
+
 func (e *Engine) YieldUnit(_ context.Context, tree, unit string, a control.YieldAsk) (control.Yielded, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -1,0 +1,60 @@
+package failover
+
+import (
+	"context"
+	"time"
+
+	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature/clock"
+)
+
+// A standby waits for the lease of each of its units for months. Its own voter hears of every renewal and release, so
+// it need not ask the others meanwhile.
+
+// AwaitVacancy waits while this node's voter has granted a unit to another node, and reports whether it had to.
+// It promises nothing about a claim.
+func (us *Units) AwaitVacancy(ctx context.Context, u unit.Name) (waited bool, err error) {
+	if !us.tree.Config().Lease || len(us.Leases.voters) == 0 {
+		return false, nil
+	}
+	ctx, cancel := us.tree.WhileRunning(ctx)
+	defer cancel()
+	for l := us.Leases; ; waited = true {
+		var left time.Duration
+		var released <-chan struct{}
+		if err := l.call(ctx, func(context.Context) { left, released = l.watchGrant(clock.SinceBoot(), us.leaseKey(u)) }); err != nil {
+			return waited, err
+		}
+		if left == 0 {
+			return waited, nil
+		}
+		select {
+		case <-time.After(left):
+		case <-released:
+		case <-ctx.Done():
+			return true, context.Cause(ctx)
+		}
+	}
+}
+
+// watchGrant returns how long a grant to another node lasts unless it is renewed, and a channel that is closed if it is released.
+// One from before the start does not count: the other voters may know that it has ended. It runs in the lease goroutine.
+func (l *Leases) watchGrant(now time.Duration, u lease.Unit) (left time.Duration, released <-chan struct{}) {
+	ans, _ := l.voter.Answer(now, l.node.ID(), lease.Ask{Verb: lease.Query, Unit: u, TTL: l.ttl, Members: l.voters}) // a query promises nothing
+	if ans.Why != lease.Held || ans.Assumed {
+		return 0, nil
+	}
+	if l.watched[u] == nil {
+		l.watched[u] = make(chan struct{})
+	}
+	return ans.Left, l.watched[u]
+}
+
+// noteRelease wakes those who watch a unit's grant. It runs in the lease goroutine.
+func (l *Leases) noteRelease(u lease.Unit) {
+	if released := l.watched[u]; released != nil {
+		close(released)
+		delete(l.watched, u)
+	}
+}
