@@ -170,11 +170,10 @@ func TestGuideAlone(t *testing.T) {
 	one, two := all[0], all[1]
 	firstContainer(t, all, parts)
 
-	// It dies while something large is on its way.
+	// It dies while something large is on its way. A point may have a part of the file, which lands; so the whole is awaited.
 	two.must("tc qdisc add dev eth0 root tbf rate 50mbit burst 256kbit latency 400ms")
 	two.must("head -c 100M /dev/urandom >/var/lib/lxc/c1/rootfs/large")
-	one.shows("clsync units show c1", `Pending +\d+ paths, \S+ MiB`)
-	two.must("tc qdisc del dev eth0 root")
+	one.shows("clsync units show c1", `Pending +\d+ paths, 100\.\d MiB`)
 	two.off()
 	follow(t, all, parts["When a server dies"], nil)
 	one.shows("lxc-info -n c1 -sH", "RUNNING")
@@ -182,6 +181,7 @@ func TestGuideAlone(t *testing.T) {
 	// It was not off for certain.
 	must(t, two.net.Unplug(two.at))
 	two.on()
+	two.must("tc qdisc del dev eth0 root")
 	two.shows("clsync units claim c1 --alone", "c1 is held here")
 	two.shows("lxc-info -n c1 -sH", "RUNNING")
 	two.writes()
