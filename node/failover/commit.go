@@ -102,6 +102,7 @@ func (l *Leases) answerClaims(u lease.Unit, h *lease.Holder, r lease.Result, cla
 	}
 	if r.OK {
 		l.log.Info("lease is held here", "tree", u.Tree, "unit", signature.Quote(u.Name), "epoch", r.Epoch, "alone", r.Alone)
+		l.wakeWatchers(u)
 	}
 	for _, c := range claims {
 		c <- r // capacity 1

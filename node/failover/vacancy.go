@@ -22,8 +22,8 @@ func (us *Units) AwaitVacancy(ctx context.Context, u unit.Name) (waited bool, er
 	defer cancel()
 	for l := us.Leases; ; waited = true {
 		var left time.Duration
-		var released <-chan struct{}
-		if err := l.call(ctx, func(context.Context) { left, released = l.watchGrant(clock.SinceBoot(), us.leaseKey(u)) }); err != nil {
+		var news <-chan struct{}
+		if err := l.call(ctx, func(context.Context) { left, news = l.watchGrant(clock.SinceBoot(), us.leaseKey(u)) }); err != nil {
 			return waited, err
 		}
 		if left == 0 {
@@ -31,16 +31,19 @@ func (us *Units) AwaitVacancy(ctx context.Context, u unit.Name) (waited bool, er
 		}
 		select {
 		case <-time.After(left):
-		case <-released:
+		case <-news:
 		case <-ctx.Done():
 			return true, context.Cause(ctx)
 		}
 	}
 }
 
-// watchGrant returns how long a grant to another node lasts unless it is renewed, and a channel that is closed if it is released.
-// One from before the start does not count: the other voters may know that it has ended. It runs in the lease goroutine.
-func (l *Leases) watchGrant(now time.Duration, u lease.Unit) (left time.Duration, released <-chan struct{}) {
+// watchGrant returns how long a grant to another node lasts unless it is renewed, and a channel that is closed if it may have ended early.
+// The other voters may know of its end: if it is from before the start, or if this node holds the unit. It runs in the lease goroutine.
+func (l *Leases) watchGrant(now time.Duration, u lease.Unit) (left time.Duration, news <-chan struct{}) {
+	if s := l.units[u]; s != nil && s.holder != nil && s.holder.Holds(now) {
+		return 0, nil
+	}
 	ans, _ := l.voter.Answer(now, l.node.ID(), lease.Ask{Verb: lease.Query, Unit: u, TTL: l.ttl, Members: l.voters}) // a query promises nothing
 	if ans.Why != lease.Held || ans.Assumed {
 		return 0, nil
@@ -51,10 +54,10 @@ func (l *Leases) watchGrant(now time.Duration, u lease.Unit) (left time.Duration
 	return ans.Left, l.watched[u]
 }
 
-// noteRelease wakes those who watch a unit's grant. It runs in the lease goroutine.
-func (l *Leases) noteRelease(u lease.Unit) {
-	if released := l.watched[u]; released != nil {
-		close(released)
+// wakeWatchers has those look again who watch a unit's grant. It runs in the lease goroutine.
+func (l *Leases) wakeWatchers(u lease.Unit) {
+	if news := l.watched[u]; news != nil {
+		close(news)
 		delete(l.watched, u)
 	}
 }

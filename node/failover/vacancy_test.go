@@ -30,6 +30,18 @@ func TestStandbyWaitsWhileItsVoterKnowsAHolder(t *testing.T) {
 			l.vote(clock.SinceBoot(), holder, lease.Ask{Verb: lease.Release, Unit: u, Epoch: epoch}, func(lease.Answer) {})
 		}
 	}
+	outvote := func(l *Leases) {
+		h := lease.NewHolder(lease.Config{Self: l.node.ID(), Name: "a", Members: l.voters, TTL: l.ttl}, u)
+		l.units, l.log = map[lease.Unit]*unitLease{u: {holder: h}}, slog.New(slog.DiscardHandler)
+		for asks := h.Claim(clock.SinceBoot(), false).Asks; len(asks) > 0; asks = asks[1:] {
+			if o := asks[0]; o.To != "a" {
+				fx := h.Answered(clock.SinceBoot(), o.To, o.Round, lease.Answer{Yes: true, Epoch: max(1, o.Ask.Epoch)})
+				if asks = append(asks, fx.Asks...); fx.Result != nil {
+					l.answerClaims(u, h, *fx.Result, nil)
+				}
+			}
+		}
+	}
 	for name, tt := range map[string]struct {
 		then  func(*Leases)
 		after time.Duration
@@ -37,12 +49,13 @@ func TestStandbyWaitsWhileItsVoterKnowsAHolder(t *testing.T) {
 	}{
 		"it is renewed":             {func(*Leases) {}, time.Hour, false},
 		"it is released":            {release(1), 0, true},
+		"the others grant it here":  {outvote, 0, true},
 		"an older term is released": {release(0), time.Hour, false},
 		"it runs out":               {func(l *Leases) { grant(l, clock.SinceBoot()-l.ttl) }, time.Hour, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l := loneLeases(t, "a", "b")
+				l := loneLeases(t, "a", "b", "c")
 				l.ttl, l.watched = 10*time.Minute, map[lease.Unit]chan struct{}{}
 				l.voter = lease.NewVoter(0, lease.VoterConfig{Name: "a", Members: l.voters, TTL: l.ttl}, lease.Memory{Known: true, Members: l.voters})
 				us := NewUnits(shell.NewTree(&endlessLoop{}, shelltest.Node{}, &config.Tree{Name: u.Tree, Lease: true}, slog.New(slog.DiscardHandler)), nil, l, nil)

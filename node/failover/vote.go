@@ -91,7 +91,7 @@ func (l *Leases) vote(now time.Duration, from signature.NodeID, a lease.Ask, ans
 		l.unwritten[a.Unit] = true
 	}
 	if a.Verb == lease.Release {
-		l.noteRelease(a.Unit)
+		l.wakeWatchers(a.Unit)
 	}
 	if !ans.Yes || !l.unwritten[a.Unit] {
 		answer(ans)
