@@ -42,6 +42,7 @@ func findRenumbering(ix *index.Store, stat statFunc) (n replica.Renumbering) {
 }
 
 // findDevice returns the present number of a device, by one of its files that is unchanged. A copy has none.
+// One that the disk has cut short counts too: under another number it would pass for a user's change, and its end would be lost.
 //
 // WINDOW: a subvolume that gave way to a snapshot of it meanwhile passes for the same. If a file was written in both
 // within one tick, to the same size, only the scrub finds the difference.
@@ -50,6 +51,7 @@ func findDevice(ix *index.Store, stat statFunc, was uint64) (is uint64, found bo
 	ix.ByDevice(was, func(_ uint64, p signature.Path) bool {
 		r, _ := ix.Get(p)
 		now, err := stat(p)
+		now.Size = max(now.Size, r.Stat.Size)
 		is, found = now.Dev, err == nil && now.SameButDevice(r.Stat)
 		tries++
 		return !found && tries < maxSamples

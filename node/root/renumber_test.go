@@ -25,6 +25,11 @@ func TestRenumbering(t *testing.T) {
 			disk:  stats{"edited": at(2, 8, 5), "same": at(2, 9, 1)},
 			want:  stats{"gone": at(2, 7, 1), "edited": at(2, 8, 1), "same": at(2, 9, 1)},
 		},
+		"the disk has cut its only file short": {
+			index: stats{"log": {Dev: 1, Ino: 7, CTime: 1, Size: 9}},
+			disk:  stats{"log": {Dev: 2, Ino: 7, CTime: 1, Size: 4}},
+			want:  stats{"log": {Dev: 2, Ino: 7, CTime: 1, Size: 9}},
+		},
 		"a copy": {
 			index: stats{"a": at(1, 7, 1), "a2": at(1, 7, 1), "single": at(1, 8, 1), "split": at(1, 9, 1), "split2": at(1, 9, 1), "z": at(1, 10, 1), "z2": at(1, 10, 1)},
 			disk:  stats{"a": at(1, 10, 5), "a2": at(1, 10, 5), "single": at(1, 20, 5), "split": at(1, 21, 5), "split2": at(1, 22, 5), "z": at(1, 7, 5), "z2": at(1, 7, 5)},
