@@ -59,10 +59,32 @@ func (o *operator) rollbackFails() {
 		victim = s.on
 	}
 	o.interrupt(s.on, victim, "rollback", s.name)
+	if o.noLeases { // the rollback may have gone ahead without the holder, whose return then brings a split
+		o.awaitSplitsEnded()
+		o.findHolder(false)
+	}
 	if len(o.diff(s.state, o.scan(o.holder))) == 0 {
 		o.states = append(o.states, s.state)
 	}
 	o.expectLatest(o.holder)
+}
+
+func (o *operator) awaitSplitsEnded() {
+	o.Until("all splits are known and ended", wait, func() string {
+		for _, n := range o.servers {
+			for _, p := range n.TreeStatus().Peers {
+				if !p.Connected || p.Records > 0 {
+					return fmt.Sprintf("%s may lack changes of %s", p.Name, n.Name)
+				}
+			}
+		}
+		for _, n := range o.servers {
+			if held := o.unit(n).Held; held != "" {
+				return held
+			}
+		}
+		return ""
+	})
 }
 
 // interrupt gives a command on one node, and lets the victim fail meanwhile.
