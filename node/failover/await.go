@@ -18,11 +18,11 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// maxHotBacklog is how many uninspected paths a running unit may have when it counts as scanned. It may never have none.
+// maxHotBacklog is how many uninspected paths a running unit may have when it counts as scanned. A busy one always has some.
 const maxHotBacklog = 100
 
 // RecordChanges scans a unit, and waits until its changes are in the index, as far as they can be read.
-// If quiet, the unit is frozen or stopped and every change is awaited; otherwise those that the scan has seen, unless they keep changing.
+// If quiet, the unit is frozen or stopped and every change is awaited; otherwise those that the scan has seen, unless they are put off.
 func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (point.Recorded, error) {
 	if us.tree.Config().Lease {
 		// After a restart the core asks for its term only once it has found a change. That change then waits

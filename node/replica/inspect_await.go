@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -40,21 +39,17 @@ func (in *inspector) await(now time.Time, ev Await) {
 func (c *Core) Outstanding(name string) []signature.Path {
 	in, dir := c.inspector, unitFolder(name)
 	paths := slices.Collect(in.dirty.dueWithin(dir))
-	for _, some := range []iter.Seq[signature.Path]{maps.Keys(in.dirty.laterWithin(dir)), maps.Keys(in.running), maps.Keys(in.vanished)} {
-		paths = slices.AppendSeq(paths, some)
-	}
+	paths = slices.AppendSeq(slices.AppendSeq(paths, maps.Keys(in.running)), maps.Keys(in.vanished))
 	paths = slices.DeleteFunc(paths, func(p signature.Path) bool { return !within(p, dir) || !c.IsOutstanding(p) })
 	slices.Sort(paths)
 	return slices.Compact(paths)
 }
 
-// IsOutstanding reports whether a change of p is about to be recorded. That of a path which keeps changing or cannot be read is not.
+// IsOutstanding reports whether p is due or being inspected, or has vanished. One that is put off, as by a delay or a failure, is not.
 func (c *Core) IsOutstanding(p signature.Path) bool {
 	in := c.inspector
-	if _, vanished := in.vanished[p]; vanished {
-		return true
-	}
-	return !in.pending.retry[p].inspection && !in.isHot(p) && (in.running[p] > 0 || in.dirty.has(p) && in.mayFindChange(p, true))
+	_, vanished := in.vanished[p]
+	return vanished || !in.pending.retry[p].inspection && (in.running[p] > 0 || in.dirty.ready.Has(p))
 }
 
 // queueFor returns the queue that a scan of p goes into.

@@ -109,7 +109,7 @@ func TestOutstandingChanges(t *testing.T) {
 		outstanding bool
 	}{
 		"it is being read": {func(b unitBench) { b.Step(b.now, b.write(old)) }, true},
-		"it is delayed":    {func(b unitBench) { b.cfg.Delay = time.Second; b.step(b.write(old)) }, true},
+		"it is delayed":    {func(b unitBench) { b.cfg.Delay = time.Second; b.step(b.write(old)) }, false},
 		"it may be renamed": {func(b unitBench) {
 			delete(b.disk, old)
 			b.step(Hinted{Paths: []signature.Path{old}})

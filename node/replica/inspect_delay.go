@@ -72,16 +72,12 @@ func (in *inspector) warm(now time.Time, p signature.Path, found signature.Inspe
 
 // countHot counts those of some dirty paths that wait because they keep changing.
 func (in *inspector) countHot(dirty map[signature.Path]time.Time) (n int) {
-	for p := range dirty {
-		if in.isHot(p) {
+	for p, at := range dirty {
+		if at.After(in.now) && (in.hot[p].coolsAt().After(in.now) || in.changing[p].until.After(in.now)) {
 			n++
 		}
 	}
 	return n
-}
-
-func (in *inspector) isHot(p signature.Path) bool {
-	return in.dirty.at[p].After(in.now) && (in.hot[p].coolsAt().After(in.now) || in.changing[p].until.After(in.now))
 }
 
 // outgrown lets the back-off of files grow whose writers evidently wait for no peer. Their hints do not
