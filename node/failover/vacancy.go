@@ -39,7 +39,8 @@ func (us *Units) AwaitVacancy(ctx context.Context, u unit.Name) (waited bool, er
 }
 
 // watchGrant returns how long a grant to another node lasts unless it is renewed, and a channel that is closed if it may have ended early.
-// The other voters may know of its end: if it is from before the start, or if this node holds the unit. It runs in the lease goroutine.
+// It returns 0 if the other voters may know better: the grant is from before the daemon's start, or this node holds the unit.
+// It runs in the lease goroutine.
 func (l *Leases) watchGrant(now time.Duration, u lease.Unit) (left time.Duration, news <-chan struct{}) {
 	if s := l.units[u]; s != nil && s.holder != nil && s.holder.Holds(now) {
 		return 0, nil
