@@ -31,6 +31,7 @@ const (
 	hintFound
 	hintConflict
 	hintStranger
+	hintLeft
 )
 
 // A Cluster is this node's part in the gossip. Its methods may be called at any

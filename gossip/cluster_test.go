@@ -56,12 +56,46 @@ func TestThreeNodesBySeeds(t *testing.T) {
 	if took := time.Since(began); took > 2*time.Second {
 		t.Errorf("leaving took %v", took)
 	}
-	left := func(ev Event) bool {
-		e, ok := ev.(Gone)
-		return ok && e.ID == nodeID(2) && e.Left && e.Name == "node-2"
+	a.untilLeft(2)
+	c.untilLeft(2)
+}
+
+// untilLeft waits until r has reported both the goodbye and the end of a node.
+func (r *running) untilLeft(b byte) {
+	r.t.Helper()
+	for _, want := range []Event{Left{ID: nodeID(b)}, Gone{ID: nodeID(b), Name: config(b).Name}} {
+		r.until(fmt.Sprintf("it was told %#v", want), r.saw(func(ev Event) bool { return ev == want }))
 	}
-	a.until("b has left", a.saw(left))
-	c.until("b has left", c.saw(left))
+}
+
+// A busy node handles memberlist's leave message before the farewell that was sent first.
+func TestLeftIsNotLookedFor(t *testing.T) {
+	node := &memberlist.Node{
+		Name: nodeID(2).String(), Addr: net.IPv4(127, 0, 0, 3), Port: 7371,
+		Meta: meta{id: nodeID(2), port: 7002, name: "node-2", version: "v-test"}.encode(),
+	}
+	bye := func(d delegate) { d.NotifyMsg(farewell{nodeID(2)}.encode()) }
+	leave := func(d delegate) { d.NotifyLeave(node) }
+	for name, tc := range map[string]struct {
+		steps  []func(delegate)
+		sought int
+	}{
+		"farewell first": {[]func(delegate){bye, leave}, 0},
+		"farewell last":  {[]func(delegate){leave, bye}, 0},
+		"no farewell":    {[]func(delegate){leave}, 1},
+	} {
+		c, err := New(config(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		delegate{c}.NotifyJoin(node)
+		for _, step := range tc.steps {
+			step(delegate{c})
+		}
+		if got := len(c.seek.targets); got != tc.sought {
+			t.Errorf("%s: %d nodes are looked for, want %d", name, got, tc.sought)
+		}
+	}
 }
 
 // No node gossips or probes here. They exchange their states, but one that leaves takes no part in that.
@@ -88,7 +122,7 @@ func TestLeaveNeedsNoTick(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, r := range all[:3] {
-		r.until("the last has left", r.saw(func(ev Event) bool { e, ok := ev.(Gone); return ok && e.ID == nodeID(4) && e.Left }))
+		r.untilLeft(4)
 	}
 }
 
@@ -99,8 +133,8 @@ func TestDeadIsNotLeft(t *testing.T) {
 	b := start(t, cfg)
 	a.until("b is a member", a.members(1))
 	b.line.cut.Store(true)
-	a.until("b is gone", a.saw(func(ev Event) bool { e, ok := ev.(Gone); return ok && !e.Left }))
-	if n := a.seen(func(ev Event) bool { e, ok := ev.(Gone); return ok && e.Left }); n != 0 {
+	a.until("b is gone", a.saw(func(ev Event) bool { _, ok := ev.(Gone); return ok }))
+	if n := a.seen(func(ev Event) bool { _, ok := ev.(Left); return ok }); n != 0 {
 		t.Errorf("b never left, but a was told so %d times", n)
 	}
 }

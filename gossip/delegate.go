@@ -134,7 +134,7 @@ func (c delegate) NotifyLeave(n *memberlist.Node) {
 	delete(c.leaving, id)
 	c.nodes.Store(int64(len(c.members)) + 1)
 	if known {
-		c.box.member(id, Gone{ID: id, Name: m.Name, Left: left})
+		c.box.member(id, Gone{ID: id, Name: m.Name})
 	}
 	c.mu.Unlock()
 	if known && !left {
@@ -146,14 +146,16 @@ func (c delegate) NotifyLeave(n *memberlist.Node) {
 // farewellValid is how long a farewell counts. If the node stays longer, it is ignored.
 const farewellValid = 10 * time.Second
 
-// farewell notes that a member is about to leave. Only members are noted, so that
-// there are no more notes than members.
+// farewell keeps a node that leaves from being looked for. It may be gone already, since memberlist handles
+// the newest waiting message first. Only members are noted, so that there are no more notes than members.
 func (c *Cluster) farewell(id signature.NodeID) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	if _, known := c.members[id]; known {
 		c.leaving[id] = clock.Now()
 	}
+	c.mu.Unlock()
+	c.seek.forget(id)
+	c.box.hint(hintKey{kind: hintLeft, id: id}, Left{ID: id})
 }
 
 func (c delegate) NotifyConflict(existing, other *memberlist.Node) {

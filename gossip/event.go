@@ -2,7 +2,7 @@ package gossip
 
 import "github.com/clsync/clsync/signature"
 
-// An Event is one of Alive, Gone, Head, Found, Conflict and Stranger.
+// An Event is one of Alive, Gone, Left, Head, Found, Conflict and Stranger.
 type Event interface{ event() }
 
 // A Member is a node that memberlist believes to be alive.
@@ -21,8 +21,10 @@ type (
 	Gone struct {
 		ID   signature.NodeID
 		Name string
-		Left bool // its goodbye was received
 	}
+
+	// Left reports that a node has said goodbye. It may come before or after its Gone.
+	Left struct{ ID signature.NodeID }
 
 	// Head tells the newest head of a tree of a node, which need not be a member.
 	Head struct {
@@ -54,6 +56,7 @@ type (
 
 func (Alive) event()    {}
 func (Gone) event()     {}
+func (Left) event()     {}
 func (Head) event()     {}
 func (Found) event()    {}
 func (Conflict) event() {}

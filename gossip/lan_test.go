@@ -248,14 +248,17 @@ func TestLAN(t *testing.T) {
 			}
 			if i == 0 {
 				time.Sleep(5 * time.Second)
-				var gone []Gone
+				var gone, left bool
 				for len(last) > 0 {
-					if g, ok := (<-last).(Gone); ok && g.ID == nodeID(1) {
-						gone = append(gone, g)
+					switch ev := (<-last).(type) {
+					case Gone:
+						gone = gone || ev.ID == nodeID(1)
+					case Left:
+						left = left || ev.ID == nodeID(1)
 					}
 				}
-				if len(gone) == 0 || !gone[len(gone)-1].Left {
-					t.Errorf("node 1 has left, node 5 was told %v", gone)
+				if !gone || !left {
+					t.Errorf("node 1 has left; node 5 was told that it is gone: %v, that it has left: %v", gone, left)
 				}
 			}
 		}

@@ -192,7 +192,7 @@ func playRole(arg string) int {
 			case Found:
 				rep.From, rep.Text = e.ID.String(), e.Addr
 			case Gone:
-				rep.From, rep.Text = e.Name, fmt.Sprint(e.Left)
+				rep.From = e.Name
 			}
 		case line, more := <-lines:
 			if !more { // the test is done, or dead

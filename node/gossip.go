@@ -56,7 +56,9 @@ func (n *Node) followGossip(ctx context.Context, events <-chan gossip.Event) err
 				n.hub.Meet(ev.ID, ev.Addr)
 			case gossip.Gone:
 				n.noteAlive(ev.ID, false)
-				n.log.Info("peer is gone", "peer", ev.Name, "left", ev.Left)
+				n.log.Info("peer is gone", "peer", ev.Name)
+			case gossip.Left:
+				n.log.Info("peer has said goodbye", "peer", n.KnownName(ev.ID))
 			case gossip.Head:
 				n.meetSender(ev)
 			case gossip.Conflict:
