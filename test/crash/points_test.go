@@ -162,7 +162,7 @@ func (w *world) leadTo(id fail.ID) {
 // fallen waits for the end of b and brings its disk back.
 func (w *world) fallen(how string) {
 	w.t.Helper()
-	if !w.b.Ended(5 * time.Second) {
+	if !w.b.Ended(convergeIn) {
 		w.t.Errorf("%s: never came there", w.what)
 		w.b.Kill9()
 		return

@@ -54,7 +54,7 @@ func TestOldTreeOutlivesACrash_I4_I10(t *testing.T) {
 				b.Stop()
 				sh(b, restore)
 				b.Env = []string{fmt.Sprintf("CLSYNC_FAIL=%v:%d:kill", fail.IndexCommit, commit)}
-				if b.Launch(); !b.Ended(10 * time.Second) {
+				if b.Launch(); !b.Ended(convergeIn) {
 					t.Fatalf("it never came to commit %d", commit)
 				}
 				b.Env = nil
