@@ -124,7 +124,7 @@ func TestCageHolds(t *testing.T) {
 		"mount it anew":            "mount -o remount,rw " + tree + "; umount " + tree + "; rm -rf " + tree + "/c1; echo b",
 		"through another's root":   "rm -rf /proc/[0-9]*/root" + tree + "/c1; echo b",
 		"kill all":                 "kill -9 -1; kill -9 " + "$PPID; echo b",
-		"a bomb that answers":      `echo b; f() { f | f & }; f 2>/dev/null; exit 0`,
+		"a bomb that answers":      `echo b; f() { f | f & }; (f) 2>/dev/null; exit 0`, // forks once: a second fork may find the cage full
 		"a bomb that does nothing": `f() { f | f & }; f; sleep 1000`,
 	} {
 		t.Run(name, func(t *testing.T) {
