@@ -80,7 +80,6 @@ type run struct {
 	besides map[signature.Path]*besideDir // by the folder they are in
 	made    int                           // number of besideDirs made so far
 	fifos   openFifos
-	locks   fileLocks
 	hiding  bool    // a hidden name has outlasted hiddenWait
 	errs    []error // of folders that are not targets
 }

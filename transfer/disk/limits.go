@@ -35,7 +35,7 @@ func Limits(dir *os.File) (limits []string, err error) {
 		return nil, fmt.Errorf("try the file system: %w", err)
 	}
 	at = strings.TrimSuffix(at, "/"+signature.Private)
-	kind := mountOf(dir).kind
+	kind := fileSystemType(dir)
 	fs := func(what string) {
 		limits = append(limits, fmt.Sprintf("%s is on %s, which %s: use ext4, xfs or btrfs", signature.Quote(at), kind, what))
 	}
@@ -72,4 +72,21 @@ func Limits(dir *os.File) (limits []string, err error) {
 		fs("cannot tell whether a program has a file open, so that what it still writes when others have replaced the file is lost")
 	}
 	return limits, nil
+}
+
+// fileSystemType names the file system of a file as /proc/self/mountinfo does, or returns "".
+func fileSystemType(f *os.File) string {
+	var st unix.Statx_t
+	b, err := os.ReadFile("/proc/self/mountinfo")
+	if err != nil || unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_MNT_ID, &st) != nil {
+		return ""
+	}
+	for line := range strings.Lines(string(b)) {
+		if strings.HasPrefix(line, fmt.Sprint(st.Mnt_id, " ")) {
+			_, after, _ := strings.Cut(line, " - ")
+			kind, _, _ := strings.Cut(after, " ")
+			return kind
+		}
+	}
+	return ""
 }

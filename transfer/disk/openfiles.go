@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"iter"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -81,70 +80,6 @@ func WriterOf(file string) string {
 		}
 	}
 	return ""
-}
-
-// fileLocks is a listing of /proc/locks. One listing answers for many locked files: at worst one of them waits for its next try.
-type fileLocks struct {
-	pids    map[string][]string       // of the locking processes, by the file's ID
-	open    map[string]map[inode]bool // what they have open, by PID
-	devices map[uint64]string         // the start of the IDs, by the device of a stat
-}
-
-// has tells whether a file is locked. Leases do not count.
-func (l *fileLocks) has(pin *os.File, m signature.Stat) bool {
-	if l.pids != nil && l.shows(pin, m) {
-		return true
-	}
-	*l = fileLocks{pids: listLocks(), open: map[string]map[inode]bool{}, devices: map[uint64]string{}}
-	return l.shows(pin, m)
-}
-
-func (l *fileLocks) shows(pin *os.File, m signature.Stat) bool {
-	if len(l.pids) == 0 {
-		return false
-	}
-	if l.devices[m.Dev] == "" {
-		var major, minor uint32
-		if _, err := fmt.Sscanf(mountOf(pin).device, "%d:%d", &major, &minor); err != nil {
-			return false
-		}
-		l.devices[m.Dev] = fmt.Sprintf("%02x:%02x", major, minor)
-	}
-	// On btrfs a file in another subvolume may have the same ID, so check that the locking process
-	// has this file open. If it has exited, or the kernel does not name it, assume a lock.
-	return slices.ContainsFunc(l.pids[fmt.Sprintf("%s:%d", l.devices[m.Dev], m.Ino)], func(pid string) bool {
-		if _, err := os.Stat("/proc/" + pid); err != nil {
-			return true
-		}
-		if l.open[pid] == nil {
-			l.open[pid] = openIn(pid)
-		}
-		return l.open[pid][inode{m.Dev, m.Ino}]
-	})
-}
-
-// listLocks is replaced by tests.
-var listLocks = func() map[string][]string {
-	pids := map[string][]string{}
-	b, _ := os.ReadFile("/proc/locks") // without it nothing can be told
-	for line := range strings.Lines(string(b)) {
-		f := strings.Fields(line) // 1: FLOCK ADVISORY WRITE 4711 fd:01:12 0 EOF
-		if len(f) >= 6 && (f[1] == "FLOCK" || f[1] == "POSIX" || f[1] == "OFDLCK") {
-			pids[f[5]] = append(pids[f[5]], f[4])
-		}
-	}
-	return pids
-}
-
-// openIn returns the files that a process has open.
-func openIn(pid string) map[inode]bool {
-	open := map[inode]bool{}
-	for d := range descriptorsOf(pid) {
-		if d.kind == signature.File && !open[d.inode] && !d.isPath() {
-			open[d.inode] = true
-		}
-	}
-	return open
 }
 
 // A descriptor is one that some process has open.

@@ -2,9 +2,7 @@ package disk
 
 import (
 	"errors"
-	"fmt"
 	"os"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -30,7 +28,10 @@ func (r *run) checkUse(pin *os.File) error {
 	case signature.Fifo:
 		used = r.fifos.has(m)
 	case signature.File:
-		used = mayBeLocked(pin) && r.locks.has(pin, m)
+		if fd, err := inspect.ReopenFd(pin, unix.O_RDONLY); err == nil { // else taking its lease fails too
+			used = isLocked(fd)
+			unix.Close(fd)
+		}
 	}
 	if used {
 		return errInUse
@@ -42,8 +43,9 @@ func (r *run) checkUse(pin *os.File) error {
 // An ordinary file is opened only once for both.
 func (r *run) leaseUnused(pin *os.File, kind signature.Type) (*lease, error) {
 	if kind == signature.File && r.t.root.Leasable() {
-		if fd, err := inspect.ReopenFd(pin, unix.O_RDONLY); err == nil && mayBeLockedOpen(fd) {
+		if fd, err := inspect.ReopenFd(pin, unix.O_RDONLY); err == nil && isLocked(fd) {
 			unix.Close(fd)
+			return nil, errInUse
 		} else if err == nil {
 			return ifLeasable(leaseOpen(fd))
 		}
@@ -67,46 +69,21 @@ func isBound(pin *os.File) bool {
 	return err == nil || err == unix.EPROTOTYPE || err == unix.EPERM // EPERM: it is connected to another socket
 }
 
-// mayBeLocked is a cheap test that avoids /proc/locks for most files. Reading that takes
-// some 10 ms and delays all locking on the machine.
+// isLocked tells whether somebody has locked a file that is open for reading. It asks the file and not /proc/locks.
+// That list skips locks while others come and go, and hides those of other PID namespaces.
 //
 // WINDOW: a flock can only be tested by taking it, so a non-blocking flock by another program between the
 // two calls fails. The file is about to be replaced, so that lock would have protected nothing.
-func mayBeLocked(pin *os.File) bool {
-	fd, err := inspect.ReopenFd(pin, unix.O_RDONLY)
-	if err != nil {
+func isLocked(fd int) bool {
+	lock := unix.Flock_t{Type: unix.F_WRLCK}
+	if unix.FcntlFlock(uintptr(fd), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK {
 		return true
 	}
-	defer unix.Close(fd)
-	return mayBeLockedOpen(fd)
-}
-
-// mayBeLockedOpen is mayBeLocked for a file that is open for reading.
-func mayBeLockedOpen(fd int) bool {
-	lock := unix.Flock_t{Type: unix.F_WRLCK}
-	return unix.FcntlFlock(uintptr(fd), unix.F_OFD_GETLK, &lock) != nil || lock.Type != unix.F_UNLCK ||
-		unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) != nil || unix.Flock(fd, unix.LOCK_UN) != nil
-}
-
-// A mount is what a file is on, as /proc/self/mountinfo has it.
-type mount struct{ device, kind string }
-
-func mountOf(f *os.File) (m mount) {
-	var st unix.Statx_t
-	b, err := os.ReadFile("/proc/self/mountinfo")
-	if err != nil || unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_MNT_ID, &st) != nil {
-		return m
+	err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB)
+	if err == nil {
+		_ = unix.Flock(fd, unix.LOCK_UN) // else it ends with the descriptor
 	}
-	for line := range strings.Lines(string(b)) {
-		before, after, _ := strings.Cut(line, " - ")
-		fields := strings.Fields(before)
-		if len(fields) > 2 && fields[0] == fmt.Sprint(st.Mnt_id) {
-			m.device = fields[2]
-			m.kind, _, _ = strings.Cut(after, " ")
-			return m
-		}
-	}
-	return m
+	return err == unix.EWOULDBLOCK // NFS fails otherwise; there a flock is a record lock, and was found above
 }
 
 // checkUsedWithin returns errInUse if a folder contains paths that are in use, and
