@@ -64,6 +64,7 @@ func TestRotStaysWhenAPeerChangesTheStat_I2_I3(t *testing.T) {
 	if got := inTree(t, a, `cat *`); got != sound {
 		t.Fatalf("a has %q", got)
 	}
+	verification(t, b, 1, "--deep") // after a slow apply the stat has settled, so that nothing has read the file again
 	for _, name := range []string{"chmod", "chown", "link", "renamed", "touch", "unlink"} {
 		if _, tree := treeOf(b); !slices.ContainsFunc(tree.Rotten, func(n control.PathNote) bool { return n.Path == name }) {
 			t.Errorf("status does not name %s: %v", name, tree.Rotten)
