@@ -142,6 +142,9 @@ func TestLoserThatCannotBeKeptYet_I2_I3(t *testing.T) {
 func loserCannotBeKeptYet(t *testing.T, faults cluster.Faults, linked bool) {
 	c := connected(t, cluster.Options{})
 	a, b := c.Nodes[0], c.Nodes[1]
+	if a.Status().Node.ID < b.Status().Node.ID { // b must decide: after a verdict of a, which keeps the loser, it would keep nothing
+		a, b = b, a
+	}
 	disk := restartFlaky(b, faults)
 	c.Unplug(0)
 	for _, n := range []*cluster.Node{b, a} { // the later one wins
