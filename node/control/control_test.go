@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -140,6 +141,62 @@ func TestWaitingClaimsKeepNobodyOut_I12(t *testing.T) {
 	}
 	if _, err := c.Status(ctx); err != nil {
 		t.Errorf("with %d waiting: %v", len(e.Asked()), err)
+	}
+}
+
+// The claims of a stuckClaims end when open is closed.
+type stuckClaims struct {
+	control.Engine
+	begun chan struct{}
+	open  chan struct{}
+}
+
+func (e stuckClaims) ClaimUnit(ctx context.Context, _, _ string, _ control.ClaimAsk) (control.Claimed, error) {
+	e.begun <- struct{}{}
+	select {
+	case <-e.open:
+	case <-ctx.Done():
+	}
+	return control.Claimed{}, ctx.Err()
+}
+
+// Without a majority each claim waits for votes. That is just when somebody asks for the status.
+func TestSlowClaimsKeepNobodyOut_I12(t *testing.T) {
+	const claims, atOnce, body = 100, 32, `{"unit":"c1"}`
+	e := stuckClaims{sample(), make(chan struct{}, claims), make(chan struct{})}
+	cfg := serve(t, e, nil)
+	var conns []net.Conn
+	for range claims { // by hand, so that all are sent before the other requests
+		conn, err := net.Dial("unix", cfg.Socket())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if _, err := fmt.Fprintf(conn, "POST /v1/units/claim HTTP/1.0\r\nContent-Length: %d\r\n\r\n%s", len(body), body); err != nil {
+			t.Fatal(err)
+		}
+		conns = append(conns, conn)
+	}
+	for range atOnce {
+		<-e.begun
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	c := client(t, cfg)
+	if _, err := c.Status(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.ReleaseBrake(ctx, "www", true); err != nil {
+		t.Fatal(err)
+	}
+	if len(e.begun) > 0 {
+		t.Errorf("%d claims run at once", atOnce+len(e.begun))
+	}
+	close(e.open)
+	for _, conn := range conns {
+		if got, err := io.ReadAll(conn); !strings.HasPrefix(string(got), "HTTP/1.0 200") {
+			t.Fatalf("%q, %v", got, err)
+		}
 	}
 }
 

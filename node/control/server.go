@@ -28,13 +28,13 @@ type Server struct {
 	access  access
 	socket  *listener
 	metrics net.Listener  // nil: on the socket only
-	waiting chan struct{} // a token for each request that waits aside
+	aside   chan struct{} // a token for each request that waits aside
 }
 
 // Listen opens what the configuration names; from then on clients can connect.
 // Serve must be called, or Close.
 func Listen(c *config.Config, engine Engine, log *slog.Logger) (*Server, error) {
-	s := &Server{engine: engine, log: log, access: access{own: uint32(os.Geteuid()), group: -1}, waiting: make(chan struct{}, maxWaiting)}
+	s := &Server{engine: engine, log: log, access: access{own: uint32(os.Geteuid()), group: -1}, aside: make(chan struct{}, maxAside)}
 	if c.Operators != "" {
 		gid, err := config.GroupID(c.Operators)
 		if err != nil {
@@ -126,6 +126,9 @@ func (s *Server) handler(metrics http.Handler) http.Handler {
 	change := func(pattern string, f func(*http.Request) (any, error)) {
 		mux.Handle(pattern, s.allowTimed(s.access.mayChange, answer(f)))
 	}
+	slowChange := func(pattern string, f func(*http.Request) (any, error)) {
+		mux.Handle(pattern, s.allow(s.access.mayChange, s.slow(answer(f))))
+	}
 	read("GET /v1/status", s.status)
 	read("GET /v1/nodes", s.nodes)
 	read("GET /v1/conflicts", s.conflicts)
@@ -146,16 +149,16 @@ func (s *Server) handler(metrics http.Handler) http.Handler {
 	change("POST /v1/join/alone", s.joinAlone)
 	change("POST /v1/accept", s.acceptFolder)
 	change("POST /v1/resync", s.resync)
-	mux.Handle("POST /v1/verify", s.allow(s.access.mayRead, withoutTimeout(http.HandlerFunc(s.verify))))
-	mux.Handle("POST /v1/units/claim", s.allow(s.access.mayChange, withoutTimeout(answer(s.claim))))
-	mux.Handle("POST /v1/units/await", s.allow(s.access.mayChange, withoutTimeout(s.aside(answer(s.awaitVacancy)))))
-	mux.Handle("POST /v1/units/yield", s.allow(s.access.mayChange, withoutTimeout(answer(s.yieldUnit))))
-	mux.Handle("POST /v1/units/hold", s.allow(s.access.mayChange, withoutTimeout(answer(s.holdUnit))))
-	mux.Handle("POST /v1/units/resolve", s.allow(s.access.mayChange, withoutTimeout(answer(s.resolveUnit))))
-	mux.Handle("POST /v1/units/recall", s.allow(s.access.mayChange, withoutTimeout(answer(s.recall))))
-	mux.Handle("POST /v1/conflicts/restore", s.allow(s.access.mayChange, withoutTimeout(answer(s.restore))))
-	mux.Handle("POST /v1/brakes/release", s.allow(s.access.mayChange, withoutTimeout(answer(s.releaseBrake))))
-	mux.Handle("POST /v1/repair", s.allow(s.access.mayChange, withoutTimeout(answer(s.repair))))
+	slowChange("POST /v1/units/claim", s.claim)
+	slowChange("POST /v1/units/yield", s.yieldUnit)
+	slowChange("POST /v1/units/hold", s.holdUnit)
+	slowChange("POST /v1/units/resolve", s.resolveUnit)
+	slowChange("POST /v1/units/recall", s.recall)
+	slowChange("POST /v1/conflicts/restore", s.restore)
+	slowChange("POST /v1/brakes/release", s.releaseBrake)
+	slowChange("POST /v1/repair", s.repair)
+	mux.Handle("POST /v1/verify", s.allow(s.access.mayRead, s.slow(http.HandlerFunc(s.verify))))
+	mux.Handle("POST /v1/units/await", s.allow(s.access.mayChange, s.idle(answer(s.awaitVacancy))))
 	mux.Handle("GET /metrics", s.allowTimed(s.access.mayRead, metrics))
 	return mux
 }
@@ -229,38 +232,4 @@ func reply(w http.ResponseWriter, code int, v any) {
 	w.WriteHeader(code)
 	// The write fails only if the caller has disconnected.
 	_, _ = w.Write(append(b, '\n'))
-}
-
-// withoutTimeout lets a request run for as long as its caller waits.
-func withoutTimeout(h http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rc := http.NewResponseController(w)
-		// The read deadline, too, would cancel the request, as if the caller had disconnected.
-		if err := errors.Join(rc.SetReadDeadline(time.Time{}), rc.SetWriteDeadline(time.Time{})); err != nil {
-			fail(w, err)
-			return
-		}
-		h.ServeHTTP(w, r)
-	})
-}
-
-// maxWaiting bounds the requests that wait aside.
-const maxWaiting = 1024
-
-// aside is for requests that only wait, and may be many. They do not count among maxConns, or they would keep all others out.
-func (s *Server) aside(h http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case s.waiting <- struct{}{}:
-			defer func() { <-s.waiting }()
-		default:
-			fail(w, fmt.Errorf("%w: %d requests wait already; try again later", ErrRefused, maxWaiting))
-			return
-		}
-		if c, ok := r.Context().Value(connKey{}).(*conn); ok {
-			w.Header().Set("Connection", "close")
-			c.free()
-		}
-		h.ServeHTTP(w, r)
-	})
 }
