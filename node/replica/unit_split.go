@@ -144,7 +144,9 @@ func (us *unitSet) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *
 		us.decided(now, Decided{Unit: u.name, Case: caseOfSplit(u), Winner: winner, Why: fmt.Sprintf("it held the lease last, by epoch %d", epoch)}, fx)
 		return
 	}
-	if len(parties) < len(u.split.Parties) && (len(parties) == 0 || parties[0].Actor.Node == parties[len(parties)-1].Actor.Node) {
+	// A term may be the only party. It diverges from every member, so without a divergence all of those were removed.
+	unopposed := us.cfg.Leased && slices.ContainsFunc(parties, func(p signature.Party) bool { return !u.hasDiverged(p.Actor) })
+	if (unopposed || len(parties) < len(u.split.Parties)) && (len(parties) == 0 || parties[0].Actor.Node == parties[len(parties)-1].Actor.Node) {
 		ev := Decided{Unit: u.name, Case: caseOfSplit(u), Why: "each node that had changed it has been removed"}
 		if len(parties) > 0 {
 			ev.Winner, ev.Why = parties[0].Actor.Node, "the other side has been removed"

@@ -577,6 +577,24 @@ func TestRemovedNodeIsNoSide_I8(t *testing.T) {
 	}
 }
 
+// The winner of a split dies, the unit is taken over, and the dead node is removed at once. No divergence has the new epoch then.
+func TestTakeOverFromARemovedWinner_I9(t *testing.T) {
+	b := inTerm(t, 5)
+	b.step(lateOf(b, 7, 0))
+	b.step(Authorities{Unit: "c1", Is: Foreign})
+	b.wait(2 * splitWait)
+	b.step(PeerDown{ID: other.Node})
+	b.step(TermBegun{Unit: "c1", Epoch: 8})
+	if ds := b.Decisions("c1"); len(ds) != 1 || ds[0].Winner != other.Node || !b.Undecided("c1") {
+		t.Fatalf("%q after %+v", b.SplitBlocks("c1"), ds)
+	}
+	b.step(NodeRemoved{ID: other.Node})
+	b.wait(2 * splitWait)
+	if ds := b.Decisions("c1"); len(ds) != 2 || ds[1].Winner != b.cfg.Self.Node || b.SplitBlocks("c1") != "" {
+		t.Errorf("%q after %+v", b.SplitBlocks("c1"), ds)
+	}
+}
+
 // A change on a former holder, after all have let go, does not make its old variant a part of the later term.
 func TestFormerHolderKeepsItsEpoch_I9(t *testing.T) {
 	b := inTerm(t, 5)
