@@ -144,9 +144,7 @@ func (us *unitSet) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *
 		us.decided(now, Decided{Unit: u.name, Case: caseOfSplit(u), Winner: winner, Why: fmt.Sprintf("it held the lease last, by epoch %d", epoch)}, fx)
 		return
 	}
-	// A term may be the only party. It diverges from every member, so without a divergence all of those were removed.
-	unopposed := us.cfg.Leased && slices.ContainsFunc(parties, func(p signature.Party) bool { return !u.hasDiverged(p.Actor) })
-	if (unopposed || len(parties) < len(u.split.Parties)) && (len(parties) == 0 || parties[0].Actor.Node == parties[len(parties)-1].Actor.Node) {
+	if us.lostOpponent(u, parties) && (len(parties) == 0 || parties[0].Actor.Node == parties[len(parties)-1].Actor.Node) {
 		ev := Decided{Unit: u.name, Case: caseOfSplit(u), Why: "each node that had changed it has been removed"}
 		if len(parties) > 0 {
 			ev.Winner, ev.Why = parties[0].Actor.Node, "the other side has been removed"
@@ -162,6 +160,12 @@ func (us *unitSet) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *
 // Those can neither answer nor win.
 func (us *unitSet) partiesLeft(u *splitUnit) []signature.Party {
 	return slices.DeleteFunc(slices.Clone(u.split.Parties), func(p signature.Party) bool { return us.peers.removed[p.Actor.Node] })
+}
+
+// lostOpponent reports whether a node was removed that one of the parties left stood against. That need not have been a party: a term
+// may split from a verdict. A term diverges from every member, so it lacks a divergence only if all of those were removed.
+func (us *unitSet) lostOpponent(u *splitUnit, left []signature.Party) bool {
+	return len(left) < len(u.split.Parties) || us.cfg.Leased && slices.ContainsFunc(left, func(p signature.Party) bool { return !u.hasDiverged(p.Actor) })
 }
 
 // heardAll reports whether we know all that each peer knew when it connected. A peer may bring
