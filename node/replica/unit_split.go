@@ -162,10 +162,18 @@ func (us *unitSet) partiesLeft(u *splitUnit) []signature.Party {
 	return slices.DeleteFunc(slices.Clone(u.split.Parties), func(p signature.Party) bool { return us.peers.removed[p.Actor.Node] })
 }
 
-// lostOpponent reports whether a node was removed that one of the parties left stood against. That need not have been a party: a term
-// may split from a verdict. A term diverges from every member, so it lacks a divergence only if all of those were removed.
+// lostOpponent reports whether a node was removed that the parties left stood against. That need not have been a party: a term
+// may split from a verdict. Its divergences go when all other members are removed, and its epoch with them.
 func (us *unitSet) lostOpponent(u *splitUnit, left []signature.Party) bool {
-	return len(left) < len(u.split.Parties) || us.cfg.Leased && slices.ContainsFunc(left, func(p signature.Party) bool { return !u.hasDiverged(p.Actor) })
+	if len(left) < len(u.split.Parties) {
+		return true
+	}
+	for k := range u.divergences {
+		if id := k.actor.Node; !us.peers.removed[id] && !u.party(id) { // it may have had a later term
+			return false
+		}
+	}
+	return us.cfg.Leased && slices.ContainsFunc(left, func(p signature.Party) bool { return !u.hasDiverged(p.Actor) })
 }
 
 // heardAll reports whether we know all that each peer knew when it connected. A peer may bring

@@ -595,6 +595,19 @@ func TestTakeOverFromARemovedWinner_I9(t *testing.T) {
 	}
 }
 
+// Without its epoch a party must not win against a node that may have held the unit since.
+func TestPartyWithoutEpochDoesNotBeatATerm_I9(t *testing.T) {
+	b := inTerm(t, 5)
+	u := b.units.splits["c1"]
+	clear(u.divergences)
+	u.diverge(divergenceKey{other, b.cfg.Self.Node}, newDivergence(2, 2, 7, false))
+	b.units.recordSplit(b.now, u, []signature.Party{{Actor: b.cfg.Self}}, &Effects{})
+	b.wait(2 * splitWait)
+	if ds := b.Decisions("c1"); len(ds) > 0 {
+		t.Errorf("decided: %+v", ds)
+	}
+}
+
 // A change on a former holder, after all have let go, does not make its old variant a part of the later term.
 func TestFormerHolderKeepsItsEpoch_I9(t *testing.T) {
 	b := inTerm(t, 5)
