@@ -162,8 +162,8 @@ func (us *unitSet) partiesLeft(u *splitUnit) []signature.Party {
 	return slices.DeleteFunc(slices.Clone(u.split.Parties), func(p signature.Party) bool { return us.peers.removed[p.Actor.Node] })
 }
 
-// lostOpponent reports whether a node was removed that the parties left stood against. That need not have been a party: a term
-// may split from a verdict. Its divergences go when all other members are removed, and its epoch with them.
+// lostOpponent reports whether the remaining parties have lost an opponent to a removal. That need not have been a party, since a
+// new term may be the only one. If all other members are removed, that term loses its divergences, which hold its epoch.
 func (us *unitSet) lostOpponent(u *splitUnit, left []signature.Party) bool {
 	if len(left) < len(u.split.Parties) {
 		return true

@@ -142,7 +142,7 @@ func TestLoserThatCannotBeKeptYet_I2_I3(t *testing.T) {
 func loserCannotBeKeptYet(t *testing.T, faults cluster.Faults, linked bool) {
 	c := connected(t, cluster.Options{})
 	a, b := c.Nodes[0], c.Nodes[1]
-	if a.Status().Node.ID < b.Status().Node.ID { // b must decide: after a verdict of a, which keeps the loser, it would keep nothing
+	if a.Status().Node.ID < b.Status().Node.ID { // the lower ID decides; if that were a, only a might keep the loser
 		a, b = b, a
 	}
 	disk := restartFlaky(b, faults)
