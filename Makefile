@@ -76,19 +76,20 @@ caches:
 	go test -count=1 -timeout 30m -run 'TestInstalled/^$$' ./test/install
 	$(WITH_RACE) go list $(RACE) -export -test $(OTHERS) >/dev/null
 
+# These tags only add files, so one run sees all code.
+TAGS := soak,rigged
 .PHONY: lint vet staticcheck
 lint: vet staticcheck build-all
 
 vet:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
-	go vet ./...
+	go vet -tags $(TAGS) ./...
 	go -C tools/lint vet ./...
-	go vet -tags soak,clocktest ./test/soak ./test/lxc ./signature/clock
 
 # "go tool" ignores the compiler's flags in GOFLAGS, and so would compile the standard library again.
 staticcheck:
 	go -C tools/lint build -o ../../$(BIN)/staticcheck honnef.co/go/tools/cmd/staticcheck
-	$(BIN)/staticcheck ./...
+	$(BIN)/staticcheck -tags $(TAGS) ./...
 	cd tools/lint && ../../$(BIN)/staticcheck ./...
 
 # Known holes in Go and the modules, as far as the program calls them. The list comes through the
@@ -109,7 +110,6 @@ unit-cores:
 unit-others:
 	go test -timeout 15m $(PURE)
 	$(WITH_RACE) go test $(RACE) -timeout 15m $(OTHERS)
-	go test -tags clocktest ./signature/clock
 
 # Histories of a cluster that is made up, on all cores: the fixed ones and some that
 # nobody has seen; for longer, make sim SEEDS=n. One that fails is named with the

@@ -1,11 +1,16 @@
 // Package clock is where the daemon reads the time. The only exceptions are times that are
 // compared with the kernel's timestamps of files.
-//
-// With the build tag clocktest, the clock can be stepped for one process, as an operator or a time
-// service may step a machine's: see stepped.go. Timers and durations are not affected.
 package clock
 
 import "time"
 
+// Shift steps the wall clock. It is nil in the shipped program; test/rig sets it.
+var Shift func(time.Time) time.Time
+
 // Now is the time, with a monotonic reading that no step changes.
-func Now() time.Time { return shifted(time.Now()) }
+func Now() time.Time {
+	if Shift != nil {
+		return Shift(time.Now())
+	}
+	return time.Now()
+}

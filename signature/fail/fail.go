@@ -1,12 +1,16 @@
 // Package fail names the instants at which a crash test ends the daemon: between two steps,
 // so that only the first is on the disk afterwards.
-//
-// In the shipped daemon Point compiles to nothing. Under the build tag failpoint it reads CLSYNC_FAIL,
-// which is NAME:COUNT:ACTION: the COUNTth time that NAME is reached, the process ends as if by kill -9.
-// ACTION is kill, or says how the file system of CLSYNC_FAIL_DISK is shut down at that instant: default
-// (after a sync), logflush (its log is written, data is not) or nologflush (nothing is written). With the ACTION hang
-// the process lives on, and the goroutine never returns from the point.
 package fail
+
+// Hook is called at each point. It is nil in the shipped program; test/rig sets it.
+var Hook func(ID)
+
+// Point is where a crash test may end the process.
+func Point(id ID) {
+	if Hook != nil {
+		Hook(id)
+	}
+}
 
 // An ID is the number of a point.
 type ID uint8

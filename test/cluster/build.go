@@ -21,7 +21,7 @@ var built struct {
 // a package is another program; one with a commit is built from what the source was then.
 type kind struct {
 	race        bool
-	rigged      bool // with fail points and a clock that can be stepped: one build, since each compiles nearly all again
+	rigged      bool // with package rig
 	pkg, commit string
 }
 
@@ -93,7 +93,7 @@ func build(k kind) (string, error) {
 		args, cgo, name = append(args, "-race"), "CGO_ENABLED=1", name+"-race"
 	}
 	if k.rigged {
-		args, name = append(args, "-tags=failpoint,clocktest"), name+"-rigged"
+		args, name = append(args, "-tags=rigged"), name+"-rigged"
 	}
 	pkg := "./cmd/clsync"
 	if k.pkg != "" {

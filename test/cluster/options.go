@@ -31,7 +31,7 @@ type Options struct {
 	// in an attack or runs out of memory on purpose.
 	Shipped bool
 
-	// FailPoints wants a daemon that ends where Node.Env tells it (package fail).
+	// FailPoints wants a daemon that ends where Node.Env tells it (package rig).
 	FailPoints bool
 
 	// Clock wants a daemon whose clock can be stepped: see Node.StepClock.

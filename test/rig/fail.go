@@ -1,6 +1,4 @@
-//go:build failpoint
-
-package fail
+package rig
 
 import (
 	"fmt"
@@ -10,6 +8,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature/fail"
 )
 
 // shutdown is FS_IOC_SHUTDOWN, which ext4 and xfs know as EXT4_IOC_SHUTDOWN and
@@ -24,8 +24,6 @@ const (
 
 var actions = map[string]int{"kill": kill, "hang": hang, "default": 0, "logflush": 1, "nologflush": 2}
 
-var armed = read()
-
 type order struct {
 	name   string
 	left   atomic.Int64
@@ -33,8 +31,8 @@ type order struct {
 	disk   *os.File // of the file system that goes down; nil: kill alone
 }
 
-// read parses CLSYNC_FAIL. A malformed value is a bug in the test, so it panics.
-func read() *order {
+// readOrder parses CLSYNC_FAIL. A malformed value is a bug in the test, so it panics.
+func readOrder() *order {
 	s := os.Getenv("CLSYNC_FAIL")
 	if s == "" {
 		return nil
@@ -58,16 +56,16 @@ func read() *order {
 	return o
 }
 
-// Point is where a crash test may end the process.
-func Point(id ID) {
-	if armed == nil || armed.name != id.String() || armed.left.Add(-1) != 0 {
+// reach carries the order out if its time has come.
+func (o *order) reach(id fail.ID) {
+	if o.name != id.String() || o.left.Add(-1) != 0 {
 		return
 	}
-	if armed.action == hang {
+	if o.action == hang {
 		select {}
 	}
-	if armed.disk != nil {
-		if err := unix.IoctlSetPointerInt(int(armed.disk.Fd()), shutdown, armed.action); err != nil {
+	if o.disk != nil {
+		if err := unix.IoctlSetPointerInt(int(o.disk.Fd()), shutdown, o.action); err != nil {
 			panic(fmt.Sprintf("shut the file system down: %v", err))
 		}
 	}

@@ -1,19 +1,20 @@
-//go:build clocktest
-
-package clock
+package rig
 
 import (
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/clsync/clsync/signature/clock"
 )
 
 // TestStep steps the clock there and back: the wall shows it, a stopwatch does not.
 func TestStep(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "offset")
-	t.Setenv(FileEnv, file)
-	before := Now()
+	t.Setenv(clockEnv, file)
+	Install()
+	before := clock.Now()
 	if d := before.Round(0).Sub(time.Now().Round(0)).Abs(); d > time.Second {
 		t.Errorf("without a file the clock is off by %v", d)
 	}
@@ -22,7 +23,7 @@ func TestStep(t *testing.T) {
 			t.Fatal(err)
 		}
 		for end := time.Now().Add(5 * time.Second); ; {
-			wall := Now().Round(0).Sub(time.Now().Round(0)) - step
+			wall := clock.Now().Round(0).Sub(time.Now().Round(0)) - step
 			if wall.Abs() < time.Second {
 				break
 			}
@@ -30,7 +31,7 @@ func TestStep(t *testing.T) {
 				t.Fatalf("after a step of %v the wall is off by %v more", step, wall)
 			}
 		}
-		if d := Now().Sub(before); d < 0 || d > time.Minute {
+		if d := clock.Now().Sub(before); d < 0 || d > time.Minute {
 			t.Errorf("after a step of %v the stopwatch shows %v", step, d)
 		}
 	}

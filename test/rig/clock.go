@@ -1,6 +1,4 @@
-//go:build clocktest
-
-package clock
+package rig
 
 import (
 	"os"
@@ -10,9 +8,9 @@ import (
 	"unsafe"
 )
 
-// FileEnv names the file that holds the offset, as ParseDuration reads it: "-87600h".
+// clockEnv names the file that holds the offset, as ParseDuration reads it: "-87600h".
 // No file, or nothing that can be read in it, is no offset.
-const FileEnv = "CLSYNC_TEST_CLOCK"
+const clockEnv = "CLSYNC_TEST_CLOCK"
 
 // freshFor is how long the offset is cached.
 const freshFor = 20 * time.Millisecond
@@ -31,7 +29,7 @@ func offset(now time.Time) time.Duration {
 	}
 	step.read, step.offset = now, 0
 	// A file that is not there, or is being written, is no offset.
-	if text, err := os.ReadFile(os.Getenv(FileEnv)); err == nil {
+	if text, err := os.ReadFile(os.Getenv(clockEnv)); err == nil {
 		if d, err := time.ParseDuration(strings.TrimSpace(string(text))); err == nil {
 			step.offset = d
 		}
