@@ -21,13 +21,15 @@ export GOFLAGS := $(GOFLAGS) -trimpath -vet=off '-gcflags=all=$(GCFLAGS)'
 # What has no goroutine has no race: without the detector it is tested faster.
 CORES := ./node/replica ./node/lease
 PURE := ./signature/index ./transfer/message ./cmd/clsync/classic/getopt ./node/classic/keyfile \
-	./node/classic/rsyncargs ./node/classic/sent ./node/config ./node/unit ./node/verdict ./packaging ./signature/rules
+	./node/classic/rsyncargs ./node/classic/sent ./node/config ./node/unit ./node/verdict ./packaging ./signature/rules \
+	./cmd/clsync/classic ./examples ./node/keep ./signature ./signature/blocks ./signature/wire \
+	./test/bench ./test/fixture ./test/load ./test/rig ./test/soak
 # These begin first, or one of them would run alone at the end.
 SLOW := ./transfer/disk ./transfer/rsync ./transfer/session
 OTHERS := $(SLOW) $$(go list ./... | grep -v -e /test/e2e -e /test/cluster -e /test/classic -e /test/crash -e /test/lxc -e /test/install -e /test/sim $(patsubst .%,-e %$$,$(CORES) $(PURE)))
 E2E := ./test/e2e ./test/cluster
 # There is memory enough for a collection every now and then: histories play twice as fast.
-build-all typecheck vet staticcheck unit-cores unit-others simulation sim fuzz installed caches: export GOGC := 1000
+build build-all typecheck vet staticcheck unit-cores unit-others simulation sim fuzz installed caches: export GOGC := 1000
 
 .PHONY: build
 build:

@@ -68,8 +68,9 @@ func readme(t *testing.T, im image) {
 
 // The first release runs from an earlier package, with its rsync, and is upgraded while a program writes.
 func upgrade(t *testing.T, im image) {
-	old := cluster.FirstRelease(t)
-	all := im.boot(t, 2)
+	old, before := cluster.FirstRelease(t), t.TempDir()
+	host(t, "DIST=$1 VERSION=0.9.0 "+buildPackages, before)
+	all := im.boot(t, 2, before+" root/before none bind,ro")
 	for _, s := range all {
 		s.must("apt install -y ./before/*.deb")
 	}

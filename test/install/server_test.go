@@ -19,6 +19,8 @@ func TestMain(m *testing.M) { cluster.Main(m) }
 
 const patience = 2 * time.Minute
 
+const buildPackages = "ARCHES=amd64 TOOLCHAIN=local tools/package/build"
+
 func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
@@ -41,17 +43,14 @@ func host(t testing.TB, script string, args ...string) string {
 // An image is the layers of a root file system, as overlayfs takes them.
 type image string
 
-// newImage has no clsync installed. In /root are the packages, in /root/before those of an
-// earlier version, and in /root/old Debian's 0.4.5.
+// newImage has no clsync installed. In /root are the packages, and in /root/old Debian's 0.4.5.
 func newImage(t *testing.T) image {
 	cluster.Need(t, "debootstrap", "lxc-start")
 	debian, dir := cluster.Debian(t, "systemd-sysv", "openssh-server", "rsync", "clsync"), t.TempDir()
 	host(t, `mkdir "$2"/{upper,work,root}
 mount -t overlay overlay -o "lowerdir=$1,upperdir=$2/upper,workdir=$2/work" "$2/root"
 trap 'umount "$2/root"' EXIT
-export ARCHES=amd64 TOOLCHAIN=local
-DIST=$2/root/root tools/package/build
-DIST=$2/root/root/before VERSION=0.9.0 tools/package/build
+DIST=$2/root/root `+buildPackages+`
 chroot "$2/root" sh -ec '
 	cd /root
 	sha256sum -c SHA256SUMS
