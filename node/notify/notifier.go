@@ -43,7 +43,7 @@ func New(t *shell.Tree, hasMajority func() *bool) *Notifier {
 	pathsTurn, othersTurn := make(chan struct{}, 1), make(chan struct{}, 1)
 	nt := &Notifier{
 		tree: t, hasMajority: hasMajority,
-		paths: newQueue(queueLen, pathsTurn), applied: newQueue(appliedLen, othersTurn), holds: newQueue(queueLen, othersTurn), peers: newQueue(queueLen, othersTurn),
+		paths: newQueue(queueLen, pathsTurn), applied: newQueue(unitsLen, othersTurn), holds: newQueue(unitsLen, othersTurn), peers: newQueue(queueLen, othersTurn),
 		bursts: bursts{news: make(chan struct{}, 1)}, blockedUnits: map[unit.Name]bool{},
 	}
 	nt.applied.merges = true
@@ -64,8 +64,8 @@ const (
 
 // Limits. A hook that does not keep up misses events, and is told how many.
 const (
-	queueLen      = 64              // events that wait
-	appliedLen    = 4096            // units that wait for after-apply: one upgrade may change them all
+	queueLen      = 64              // events about paths or peers that wait
+	unitsLen      = 4096            // events about units that wait: one upgrade may change them all, and one partition split them
 	runEvery      = time.Second     // between two runs of one hook
 	runBurst      = 10              // runs that may exceed that rate
 	PeerLostAfter = 5 * time.Second // a quick reconnect is no event

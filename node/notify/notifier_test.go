@@ -139,3 +139,28 @@ func TestBursts(t *testing.T) {
 		t.Error("it goes on")
 	}
 }
+
+// A partition splits all containers of a host at once. An alarm that is raised for one must be cleared again.
+func TestEverySplitUnitIsTold(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{OnHeld, OnResolved} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := &config.Tree{Name: "w", Path: "/w", Hooks: dir}
+	nt := New(shell.NewTree(nil, shelltest.Node{}, c, slog.New(slog.DiscardHandler)), func() *bool { return nil })
+	var want []Event
+	for _, hook := range []string{OnHeld, OnResolved} {
+		for i := range 500 {
+			u := unit.Name(fmt.Sprint("c", i))
+			nt.NotifyBlocked(u, hook == OnHeld, "split")
+			want = append(want, Event{Hook: hook, Unit: u, What: "split"})
+		}
+	}
+	for _, ev := range want {
+		if got, _ := nt.holds.take(); got.Event != ev {
+			t.Fatalf("got %+v, want %+v; missed: %v", got.Event, ev, nt.missed)
+		}
+	}
+}
