@@ -87,7 +87,7 @@ func (c *Core) checkUnits(cs signature.Changeset) *Notice {
 		return nil
 	}
 	full := len(c.units.splits)
-	for _, u := range c.units.splits {
+	for _, u := range c.units.byName {
 		if u.onlyDivergences() {
 			full--
 		}

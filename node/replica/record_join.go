@@ -88,8 +88,8 @@ func (rc *recorder) disown(upTo signature.VersionVector) {
 		if rc.pruner.pruned[a] > seq {
 			rc.pruner.pruned[a] = seq
 		}
-		for _, name := range slices.Sorted(maps.Keys(rc.units.splits)) {
-			rc.units.disown(rc.units.splits[name], a, seq)
+		for _, u := range rc.units.byName {
+			rc.units.disown(u, a, seq)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 type unitSet struct {
 	*Core
 	splits         map[string]*splitUnit // durable, shared with the peers, at most maxUnits
+	byName         []*splitUnit          // the same units, sorted: each step goes through them
 	crowded        bool                  // maxUnits was reached, and that was reported
 	anyAlone       bool                  // a divergence may be alone
 	newIndex       bool                  // it knew nothing of the disk at the start
@@ -115,8 +116,23 @@ func (us *unitSet) ensure(name string) *splitUnit {
 	if u == nil {
 		u = &splitUnit{name: name, divergences: map[divergenceKey]divergence{}}
 		us.splits[name] = u
+		i, _ := slices.BinarySearchFunc(us.byName, name, func(u *splitUnit, name string) int { return strings.Compare(u.name, name) })
+		us.byName = slices.Insert(us.byName, i, u)
 	}
 	return u
+}
+
+// drop forgets the units that match, and reports whether there were any.
+func (us *unitSet) drop(match func(*splitUnit) bool) bool {
+	had := len(us.byName)
+	us.byName = slices.DeleteFunc(us.byName, func(u *splitUnit) bool {
+		if !match(u) {
+			return false
+		}
+		delete(us.splits, u.name)
+		return true
+	})
+	return len(us.byName) < had
 }
 
 // at returns the split state of the unit that p lies in, or nil.
@@ -137,36 +153,27 @@ func (us *unitSet) noRoomFor(unit string) bool {
 
 // evictOne forgets one unit that has only divergences.
 func (us *unitSet) evictOne() bool {
-	units := us.sorted((*splitUnit).onlyDivergences)
-	if len(units) > 0 {
-		delete(us.splits, units[0].name)
+	i := slices.IndexFunc(us.byName, (*splitUnit).onlyDivergences)
+	if i < 0 {
+		return false
 	}
-	return len(units) > 0
+	first := us.byName[i]
+	return us.drop(func(u *splitUnit) bool { return u == first })
 }
 
 // Units returns what must be saved for Start.Units, sorted by name.
 func (c *Core) Units() []signature.UnitRecord {
-	units := c.units.sorted(func(u *splitUnit) bool { return !u.empty() })
-	all := slices.Grow([]signature.UnitRecord(nil), len(units))
-	for _, u := range units {
-		all = append(all, signature.UnitRecord{UnitState: u.state(), Swap: u.swap, Hold: u.hold})
+	all := slices.Grow([]signature.UnitRecord(nil), len(c.units.byName))
+	for _, u := range c.units.byName {
+		if !u.empty() {
+			all = append(all, signature.UnitRecord{UnitState: u.state(), Swap: u.swap, Hold: u.hold})
+		}
 	}
 	return all
 }
 
 // IsUnit reports whether the configuration makes a name a unit. The split state of a former one rests until it does again.
 func (c *Core) IsUnit(name string) bool { return c.inUnit(unitFolder(name), name) }
-
-// sorted returns the units that match, by name. Most units have nothing to do, and need no sorting.
-func (us *unitSet) sorted(match func(*splitUnit) bool) (units []*splitUnit) {
-	for _, u := range us.splits {
-		if match(u) {
-			units = append(units, u)
-		}
-	}
-	slices.SortFunc(units, func(a, b *splitUnit) int { return strings.Compare(a.name, b.name) })
-	return units
-}
 
 // disown repeats under new dots what actor a said of a unit beyond seq, since no inspection could
 // recover it. A disowned branch is made again from the verdict.

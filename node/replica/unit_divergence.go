@@ -160,7 +160,7 @@ func (us *unitSet) isBack(id signature.NodeID) bool {
 // endAlone lets divergences cease to be alone once every member has applied the last that was.
 func (us *unitSet) endAlone(front signature.VersionVector, fx *Effects) {
 	us.anyAlone = false
-	for _, u := range us.splits {
+	for _, u := range us.byName {
 		for k, m := range u.divergences {
 			if m.isAlone() && !u.undecided() && front[k.actor] >= m.alone && (us.isBack(k.unreachable) || k.unreachable == us.cfg.Self.Node) {
 				m.alone = 0
@@ -174,12 +174,12 @@ func (us *unitSet) endAlone(front signature.VersionVector, fx *Effects) {
 // pruneDivergences forgets the divergences of changes that every member has applied. Those from a
 // node never met stay, since it may still arrive with its own.
 func (us *unitSet) pruneDivergences(front signature.VersionVector) {
-	for name, u := range us.splits {
+	for _, u := range us.byName {
 		if u.undecided() {
 			continue // they say who held the unit last
 		}
 		latest := u.latestTerm()
-		if latest > 0 && name != wholeTree && !isLive(us.get(unitFolder(name))) {
+		if latest > 0 && u.name != wholeTree && !isLive(us.get(unitFolder(u.name))) {
 			latest = 0 // the unit was deleted
 		}
 		for k, m := range u.divergences {
@@ -188,16 +188,15 @@ func (us *unitSet) pruneDivergences(front signature.VersionVector) {
 				delete(u.divergences, k)
 			}
 		}
-		if u.empty() {
-			delete(us.splits, name)
-			us.crowded = false
-		}
+	}
+	if us.drop((*splitUnit).empty) {
+		us.crowded = false
 	}
 }
 
 // forgetNode forgets the divergences from a removed node. Its splits are looked at anew.
 func (us *unitSet) forgetNode(id signature.NodeID) {
-	for _, u := range us.splits {
+	for _, u := range us.byName {
 		maps.DeleteFunc(u.divergences, func(k divergenceKey, _ divergence) bool { return k.unreachable == id })
 		u.asked = u.asked && !u.party(id)
 	}

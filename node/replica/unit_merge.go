@@ -224,14 +224,13 @@ func (us *unitSet) addStates(cs *signature.Changeset, known signature.VersionVec
 			named[name] = true
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(us.splits)) {
-		u := us.splits[name]
+	for _, u := range us.byName {
 		s := u.state()
-		if u.empty() || known.CoversAll(s.Dots()) && (s.Branch.IsZero() || !named[name] && cs.Whole == nil) {
+		if u.empty() || known.CoversAll(s.Dots()) && (s.Branch.IsZero() || !named[u.name] && cs.Whole == nil) {
 			continue
 		}
 		if s.Whole = !s.Branch.IsZero() && !known.Covers(s.Branch); s.Whole {
-			for r := range us.recordsOf(name) {
+			for r := range us.recordsOf(u.name) {
 				there := !coversVersions(cs.Since, r.Versions) || cs.Whole != nil && cs.Whole.Has(signature.LeafOf(r.Path))
 				if len(r.Versions) > 0 && !there {
 					cs.Add(signature.PathVersions{Path: r.Path, Versions: r.Versions})

@@ -37,8 +37,11 @@ func (us *unitSet) forgottenTerm(u *splitUnit, s signature.UnitState) uint64 {
 
 // stillHolds reports whether the forgotten term goes on here.
 func (us *unitSet) stillHolds(u *splitUnit) bool {
+	if u.forgotten == 0 {
+		return false
+	}
 	t, held := us.heldTerm(u.name)
-	return u.forgotten > 0 && held && t.epoch >= u.forgotten
+	return held && t.epoch >= u.forgotten
 }
 
 // reclaim records a split with the forgotten term as its only party, if the disk differs from what the peers have.

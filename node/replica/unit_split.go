@@ -46,7 +46,12 @@ func (Decided) event() {}
 
 // plan takes the next step of each split.
 func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
-	units := us.sorted(func(u *splitUnit) bool { return (u.unsettled() || us.stillHolds(u)) && us.IsUnit(u.name) })
+	var units []*splitUnit
+	for _, u := range us.byName {
+		if (u.unsettled() || us.stillHolds(u)) && us.IsUnit(u.name) {
+			units = append(units, u)
+		}
+	}
 	if len(units) == 0 {
 		return
 	}

@@ -159,7 +159,7 @@ func (us *unitSet) beginSwap(u *splitUnit, task SwapTask, fx *Effects) {
 // swapAdvances reports whether a unit is being swapped, or has not failed to be and waits for the swap of another.
 func (us *unitSet) swapAdvances(name string) bool {
 	if u := us.splits[name]; u != nil && u.swap {
-		for _, o := range us.splits {
+		for _, o := range us.byName {
 			if o.swapping && (o == u || u.why == "") {
 				return true
 			}
