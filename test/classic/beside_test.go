@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // oldProgram is where Debian's package clsync has the C program.
@@ -42,6 +44,7 @@ func TestBeside(t *testing.T) {
 					w := newWorld(t)
 					t.Cleanup(w.stopAll)
 					if program == oldProgram {
+						w.check(unix.Unmount(w.path("our/clsync"), 0))
 						w.check(os.Remove(w.path("our/clsync")))
 						w.check(os.Symlink(oldProgram, w.path("our/clsync")))
 					}

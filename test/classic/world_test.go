@@ -83,8 +83,9 @@ func newWorld(t testing.TB) *world {
 		}
 	}
 	w.listenSyslog()
-	// Another process copies it. Ours would have to keep all tests from forking meanwhile: see script.
-	w.check(exec.Command("install", program, w.path("our/clsync")).Run())
+	w.check(os.Chmod(program, 0o755)) // other users run it too, whatever our umask is
+	w.write("our/clsync", "")
+	w.mount(program, w.path("our/clsync"), "", unix.MS_BIND, "")
 	return w
 }
 
@@ -316,7 +317,7 @@ func (w *world) equal(a, b string, limit time.Duration) {
 func (w *world) become(a, b string, limit time.Duration, compare func(a, b string) string) {
 	w.t.Helper()
 	deadline := time.Now().Add(limit)
-	for {
+	for pause := 20 * time.Millisecond; ; pause = min(2*pause, 200*time.Millisecond) { // each look starts rsync
 		late := time.Now().After(deadline) // before the look, which may take long
 		diff := compare(a, b)
 		if diff == "" {
@@ -325,7 +326,7 @@ func (w *world) become(a, b string, limit time.Duration, compare func(a, b strin
 		if late {
 			w.t.Fatalf("%s and %s differ after %s:\n%s", a, b, limit, diff)
 		}
-		time.Sleep(20 * time.Millisecond) // between two looks, for no other end
+		time.Sleep(pause) // between two looks, for no other end
 	}
 }
 
