@@ -127,7 +127,7 @@ func (us *Units) Hold(ctx context.Context, u unit.Name, on bool) error {
 		return err
 	}
 	if why == "" {
-		return fmt.Errorf("%w: too many units are held or split already; see: clsync units list", control.ErrRefused)
+		return fmt.Errorf("%w: too many units are held or have been split; see: clsync status", control.ErrRefused)
 	}
 	if us.root.WhyStopped() != nil {
 		return nil

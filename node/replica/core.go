@@ -310,6 +310,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.points.noteIdle()
 	c.conflicts.noteSettledIn()
 	c.renames.plan(now, fx, &wake)
+	c.units.noticeFull(fx)
 	if c.headsDue {
 		fx.Heads, fx.Save, c.headsDue = true, true, false
 	}

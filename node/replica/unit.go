@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -14,7 +15,7 @@ type unitSet struct {
 	*Core
 	splits         map[string]*splitUnit // durable, shared with the peers, at most maxUnits
 	byName         []*splitUnit          // the same units, sorted: each step goes through them
-	crowded        bool                  // maxUnits was reached, and that was reported
+	wasFull        bool                  // after the last step
 	anyAlone       bool                  // a divergence may be alone
 	newIndex       bool                  // it knew nothing of the disk at the start
 	leases         map[string]unitLease  // as the owner has told; not durable
@@ -122,9 +123,8 @@ func (us *unitSet) ensure(name string) *splitUnit {
 	return u
 }
 
-// drop forgets the units that match, and reports whether there were any.
-func (us *unitSet) drop(match func(*splitUnit) bool) bool {
-	had := len(us.byName)
+// drop forgets the units that match.
+func (us *unitSet) drop(match func(*splitUnit) bool) {
 	us.byName = slices.DeleteFunc(us.byName, func(u *splitUnit) bool {
 		if !match(u) {
 			return false
@@ -132,7 +132,6 @@ func (us *unitSet) drop(match func(*splitUnit) bool) bool {
 		delete(us.splits, u.name)
 		return true
 	})
-	return len(us.byName) < had
 }
 
 // at returns the split state of the unit that p lies in, or nil.
@@ -146,9 +145,18 @@ func (us *unitSet) at(p signature.Path) *splitUnit {
 	return nil
 }
 
+// UnitsFull reports whether no further unit can have split state. A split of such a unit is not found.
+func (c *Core) UnitsFull() bool { return len(c.units.splits) >= maxUnits }
+
 // noRoomFor reports whether split state for this unit would exceed maxUnits.
-func (us *unitSet) noRoomFor(unit string) bool {
-	return len(us.splits) >= maxUnits && us.splits[unit] == nil
+func (us *unitSet) noRoomFor(unit string) bool { return us.UnitsFull() && us.splits[unit] == nil }
+
+// noticeFull reports when the limit is reached, whatever has taken the room.
+func (us *unitSet) noticeFull(fx *Effects) {
+	if us.UnitsFull() && !us.wasFull {
+		fx.Notices = append(fx.Notices, Notice{Kind: NoticeTooManyUnits, Text: fmt.Sprintf("%d units are remembered: a split brain of any other is not found, and its paths are decided one by one; see clsync status", maxUnits)})
+	}
+	us.wasFull = us.UnitsFull()
 }
 
 // evictOne forgets one unit that has only divergences.
@@ -158,7 +166,8 @@ func (us *unitSet) evictOne() bool {
 		return false
 	}
 	first := us.byName[i]
-	return us.drop(func(u *splitUnit) bool { return u == first })
+	us.drop(func(u *splitUnit) bool { return u == first })
+	return true
 }
 
 // Units returns what must be saved for Start.Units, sorted by name.

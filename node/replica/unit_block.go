@@ -98,7 +98,7 @@ func (us *unitSet) hold(ev HoldUnit, fx *Effects) {
 		return
 	}
 	if us.noRoomFor(ev.Unit) && !us.evictOne() {
-		fx.Notices = append(fx.Notices, Notice{Kind: NoticeTooManyUnits, Text: fmt.Sprintf("%q is not held: %d units are split or held already", ev.Unit, maxUnits)})
+		fx.Notices = append(fx.Notices, Notice{Kind: NoticeTooManyUnits, Text: fmt.Sprintf("%q is not held: %d units are held or have been split", ev.Unit, maxUnits)})
 		return
 	}
 	u := us.ensure(ev.Unit)

@@ -189,9 +189,7 @@ func (us *unitSet) pruneDivergences(front signature.VersionVector) {
 			}
 		}
 	}
-	if us.drop((*splitUnit).empty) {
-		us.crowded = false
-	}
+	us.drop((*splitUnit).empty)
 }
 
 // forgetNode forgets the divergences from a removed node. Its splits are looked at anew.

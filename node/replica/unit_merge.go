@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -79,7 +78,7 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 		if !us.IsUnit(s.Name) {
 			continue // this node has other units
 		}
-		if !us.makeRoom(s, fx) {
+		if !us.makeRoom(s) {
 			continue
 		}
 		u := us.ensure(s.Name)
@@ -128,15 +127,8 @@ func onlyDivergences(s signature.UnitState) bool { return s.Split.Round == 0 && 
 
 // makeRoom reports whether the state of a unit can be kept. Beyond maxUnits, divergences are dropped in
 // favour of splits and verdicts. Concurrent changes in such units become ordinary conflicts.
-func (us *unitSet) makeRoom(s signature.UnitState, fx *Effects) bool {
-	if !us.noRoomFor(s.Name) {
-		return true
-	}
-	if !us.crowded {
-		us.crowded = true
-		fx.Notices = append(fx.Notices, Notice{Kind: NoticeTooManyUnits, Text: fmt.Sprintf("%d units are changed while nodes are unreachable: a split brain of any more is not seen, each path in them is decided by itself", maxUnits)})
-	}
-	return !onlyDivergences(s) && us.evictOne()
+func (us *unitSet) makeRoom(s signature.UnitState) bool {
+	return !us.noRoomFor(s.Name) || !onlyDivergences(s) && us.evictOne()
 }
 
 // mergeVerdict keeps the greater verdict. Each verdict has its own branch, even for the same winner. No

@@ -91,6 +91,7 @@ func (t *Tree) loopStatus() control.Tree {
 			s.BlockedUnits = append(s.BlockedUnits, control.PathNote{Path: name, Reason: control.AwaitsCopy})
 		}
 	}
+	s.UnitsFull = t.core.UnitsFull()
 	s.Frozen, s.Unleased = t.Operations.Frozen(), t.Operations.Unleased()
 	now := clock.Now()
 	s.Behind, s.Reading = t.Units.Points.AllBehind(now), t.Scanner.Reading(now)
