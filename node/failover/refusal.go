@@ -110,7 +110,7 @@ func (l *Leases) whyNoMajority(r lease.Result) string {
 		case lease.NoVote:
 			why = append(why, m+" does not vote: its configuration does not name it in voters")
 		case lease.Full:
-			why = append(why, fmt.Sprintf("%s remembers %d units and takes no more", m, lease.MaxGrants))
+			why = append(why, fmt.Sprintf("%s has granted %d other units, or has just started and assumes so: try again in %s, or yield one", m, lease.MaxGrants, l.ttl))
 		case lease.Older:
 			why = append(why, fmt.Sprintf("another claim, with epoch %d, was faster at %s: try again", a.Epoch, m))
 		}

@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/clsync/clsync/node/guard"
@@ -35,6 +33,8 @@ type (
 		Floor   uint64      `json:"floor"`
 		Grants  []grantLine `json:"grants"`
 		Held    []heldLine  `json:"held"`
+
+		Forgotten uint64 `json:"forgotten,omitempty"`
 	}
 	grantLine struct {
 		Tree   string `json:"tree"`
@@ -82,7 +82,7 @@ func parseLeases(b []byte) (lease.Memory, map[lease.Unit]savedTerm, error) {
 	if f.Version != 1 {
 		return lease.Memory{}, nil, fmt.Errorf("version %d, want 1", f.Version)
 	}
-	m := lease.Memory{Known: f.Known, Left: f.Left, Members: f.Members, Floor: f.Floor, Grants: map[lease.Unit]lease.Grant{}}
+	m := lease.Memory{Known: f.Known, Left: f.Left, Members: f.Members, Floor: f.Floor, Forgotten: f.Forgotten, Grants: map[lease.Unit]lease.Grant{}}
 	for _, g := range f.Grants {
 		id, err := signature.ParseNodeID(g.Holder)
 		if err != nil {
@@ -100,12 +100,12 @@ func parseLeases(b []byte) (lease.Memory, map[lease.Unit]savedTerm, error) {
 // write makes what the voter remembers and this node holds durable.
 func (l *Leases) write() (err error) {
 	m := l.voter.Memory()
-	f := leaseFile{Version: 1, Known: m.Known, Left: m.Left, Members: m.Members, Floor: m.Floor}
-	for _, u := range slices.SortedFunc(maps.Keys(m.Grants), compareUnits) {
+	f := leaseFile{Version: 1, Known: m.Known, Left: m.Left, Members: m.Members, Floor: m.Floor, Forgotten: m.Forgotten}
+	for _, u := range slices.SortedFunc(maps.Keys(m.Grants), lease.Unit.Compare) {
 		g := m.Grants[u]
 		f.Grants = append(f.Grants, grantLine{u.Tree, []byte(u.Name), g.Epoch, g.Holder.String(), g.TTL.Milliseconds(), g.Kept})
 	}
-	for _, u := range slices.SortedFunc(maps.Keys(l.units), compareUnits) {
+	for _, u := range slices.SortedFunc(maps.Keys(l.units), lease.Unit.Compare) {
 		if s := l.units[u]; s.saved {
 			f.Held = append(f.Held, heldLine{u.Tree, []byte(u.Name), s.term.epoch, s.term.alone})
 		}
@@ -148,10 +148,6 @@ func (s *unitLease) noteTerm() (changed bool) {
 		s.saved, s.term = true, now
 	}
 	return changed
-}
-
-func compareUnits(a, b lease.Unit) int {
-	return cmp.Or(strings.Compare(a.Tree, b.Tree), strings.Compare(a.Name, b.Name))
 }
 
 // The expiries of the held leases are kept in the run folder, so that "clsync guard" or a restarted

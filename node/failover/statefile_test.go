@@ -21,7 +21,7 @@ func TestLeasesAreReadBack(t *testing.T) {
 		t.Fatalf("nothing was read as %+v, %v, %v", m, held, err)
 	}
 	u := lease.Unit{Tree: "lxc", Name: "c\xff\n1"} // no text
-	want := lease.Memory{Known: true, Members: []string{"a", "b"}, Floor: 3, Grants: map[lease.Unit]lease.Grant{
+	want := lease.Memory{Known: true, Members: []string{"a", "b"}, Floor: 3, Forgotten: 6, Grants: map[lease.Unit]lease.Grant{
 		u: {Epoch: 1<<63 + 5, Holder: signature.NodeID{1, 2}, TTL: 15 * time.Second},
 	}}
 	l := &Leases{path: path, units: map[lease.Unit]*unitLease{u: {saved: true, term: savedTerm{epoch: 7, alone: true}}}}

@@ -12,6 +12,7 @@
 package lease
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -34,6 +35,11 @@ const (
 type Unit struct {
 	Tree string
 	Name string // of the unit within the tree
+}
+
+// Compare orders units by tree, then by name.
+func (u Unit) Compare(o Unit) int {
+	return cmp.Or(cmp.Compare(u.Tree, o.Tree), cmp.Compare(u.Name, o.Name))
 }
 
 // A Grant is what a voter has promised: nobody else gets the unit before TTL has run out
@@ -81,7 +87,7 @@ const (
 	OtherList            // sender and voter have different member lists
 	Changing             // the voter's list of members is new, and not yet that of a majority
 	TooLong              // the TTL is above the voter's own
-	Full                 // the voter remembers as many units as it can
+	Full                 // MaxGrants other grants still run
 	NoVote               // the node is not a voter
 )
 

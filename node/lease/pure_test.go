@@ -7,5 +7,5 @@ import (
 )
 
 func TestPurity(t *testing.T) {
-	pure.Check(t, 3, "slices", "time", "github.com/clsync/clsync/signature")
+	pure.Check(t, 3, "cmp", "slices", "time", "github.com/clsync/clsync/signature")
 }

@@ -45,6 +45,7 @@ type worldOptions struct {
 	same    bool // lost disks keep their identity
 	slow    bool // a network that loses a quarter and delays half
 	eager   bool // whoever does not hold it claims, again and again
+	forgets bool // voters forget expired grants, as if other units needed the room
 	breach  breach
 }
 
@@ -231,6 +232,11 @@ func (w *world) step() {
 		local := w.local(n)
 		if w.opt.eager && n.holder.Phase() == Idle && w.rnd.IntN(4) == 0 && !w.quiet {
 			w.perform(n, n.holder.Claim(local, false))
+		}
+		if w.opt.forgets && w.rnd.IntN(10) == 0 {
+			if n.voter.forgetOldest(local); w.rnd.IntN(2) == 0 {
+				n.save()
+			}
 		}
 		if at, ok := n.holder.Wake(); ok && local >= at {
 			w.perform(n, n.holder.Tick(local))
@@ -452,6 +458,7 @@ var worlds = map[string]worldOptions{
 	"five":         {nodes: 5, rate: RateError, pauses: true},
 	"eager":        {nodes: 3, rate: RateError, eager: true, pauses: true},
 	"slow":         {nodes: 3, rate: RateError, eager: true, slow: true},
+	"forgetting":   {nodes: 3, rate: RateError, eager: true, pauses: true, forgets: true},
 	"changes":      {nodes: 5, rate: RateError, changes: true, pauses: true},
 }
 

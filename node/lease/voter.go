@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -14,6 +15,8 @@ type Memory struct {
 	Left    bool     // the node was not a voter at its last start
 	Floor   uint64   // epochs up to this one may have been granted, to whom is not known
 	Grants  map[Unit]Grant
+	// Forgotten is a Floor for the units without a Grant: the highest epoch of those that had to make room.
+	Forgotten uint64
 }
 
 // A VoterConfig says who votes, as the configuration has it.
@@ -99,7 +102,7 @@ func (v *Voter) Answer(now time.Duration, from signature.NodeID, a Ask) (ans Ans
 		return Answer{Yes: true, Known: v.mem.Known, Epoch: v.highestEpoch(), Adopted: v.mem.Members, Configured: v.cfg.Members}, false
 	}
 	g, left, had := v.Grant(now, a.Unit)
-	ans = Answer{Epoch: max(g.Epoch, v.mem.Floor), Holder: g.Holder, Left: left}
+	ans = Answer{Epoch: v.highestOf(a.Unit), Holder: g.Holder, Left: left}
 	if ans.Epoch > g.Epoch {
 		ans.Holder = signature.NodeID{} // the holder of that epoch is unknown
 	}
@@ -129,6 +132,9 @@ func (v *Voter) Answer(now time.Duration, from signature.NodeID, a Ask) (ans Ans
 	ans.Yes = true
 	if a.Verb == Query {
 		return ans, false
+	}
+	if !had && len(v.mem.Grants) >= MaxGrants {
+		v.forgetOldest(now)
 	}
 	save = !had || g.Epoch != a.Epoch || g.TTL != a.TTL || g.Holder != from
 	v.mem.Grants[a.Unit] = Grant{Epoch: a.Epoch, Holder: from, TTL: a.TTL}
@@ -162,19 +168,61 @@ func (v *Voter) refuses(now time.Duration, a Ask, g Grant, left time.Duration, h
 		return OtherList
 	}
 	switch {
-	case !had && len(v.mem.Grants) >= MaxGrants:
+	case !had && v.isFull(now):
 		return Full
 	case had && !same && left > 0:
 		return Held
 	case same && !g.Kept && a.Epoch == g.Epoch: // a renewal
-	case a.Epoch <= max(g.Epoch, v.mem.Floor):
+	case a.Epoch <= v.highestOf(a.Unit):
 		return Older
 	}
 	return Granted
 }
 
+// isFull tells whether all places are taken by grants that still run.
+func (v *Voter) isFull(now time.Duration) bool {
+	if len(v.mem.Grants) < MaxGrants {
+		return false
+	}
+	for u := range v.mem.Grants {
+		if v.until[u] <= now {
+			return false
+		}
+	}
+	return true
+}
+
+// oldest returns the unit whose grant ran out first, if any has. After a start all run out together. The lowest epoch
+// goes first then, since a unit that was claimed only once is most likely gone.
+func (v *Voter) oldest(now time.Duration) (first Unit, ok bool) {
+	for u, g := range v.mem.Grants {
+		if v.until[u] <= now && (!ok || cmp.Or(cmp.Compare(v.until[u], v.until[first]), cmp.Compare(g.Epoch, v.mem.Grants[first].Epoch), u.Compare(first)) < 0) {
+			first, ok = u, true
+		}
+	}
+	return first, ok
+}
+
+// forgetOldest makes room for a unit. A voter never hears that one is deleted, so the names of years would fill its memory.
+func (v *Voter) forgetOldest(now time.Duration) {
+	if u, ok := v.oldest(now); ok {
+		v.mem.Forgotten = max(v.mem.Forgotten, v.mem.Grants[u].Epoch)
+		delete(v.mem.Grants, u)
+		delete(v.until, u)
+		delete(v.assumed, u)
+	}
+}
+
+// highestOf returns the highest epoch of a unit that may have been granted.
+func (v *Voter) highestOf(u Unit) uint64 {
+	if g, ok := v.mem.Grants[u]; ok {
+		return max(v.mem.Floor, g.Epoch)
+	}
+	return max(v.mem.Floor, v.mem.Forgotten)
+}
+
 func (v *Voter) highestEpoch() uint64 {
-	top := v.mem.Floor
+	top := max(v.mem.Floor, v.mem.Forgotten)
 	for _, g := range v.mem.Grants {
 		top = max(top, g.Epoch)
 	}

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -40,5 +41,46 @@ func TestGrantIsAssumedUntilItsHolderIsHeard(t *testing.T) {
 		if got.Why != Held || got.Assumed != tt.assumed {
 			t.Errorf("after a %s it answered %+v", name, got)
 		}
+	}
+}
+
+// Containers come and go under new names for years, while others stay.
+func TestExpiredGrantsMakeRoom_I8(t *testing.T) {
+	a, b := signature.NodeID{1}, signature.NodeID{2}
+	c := VoterConfig{Self: b, Name: "b", Members: []string{"a", "b"}, TTL: 15 * time.Second}
+	v := NewVoter(0, c, Memory{Known: true, Members: c.Members})
+	ask := func(now time.Duration, from signature.NodeID, verb Verb, name string, epoch uint64) Answer {
+		ans, _ := v.Answer(now, from, Ask{Verb: verb, Unit: Unit{"lxc", name}, Epoch: epoch, TTL: c.TTL, Members: c.Members})
+		return ans
+	}
+	ask(0, a, Claim, "gone", 7)
+	for i := range MaxGrants - 1 {
+		ask(time.Second, a, Claim, fmt.Sprint("c", i), 1)
+	}
+	if got := ask(c.TTL-1, a, Claim, "new", 1); got.Why != Full {
+		t.Errorf("while all grants run: %+v", got)
+	}
+	now := 2 * c.TTL
+	if got := ask(now, a, Query, "new", 0); !got.Yes || v.mem.Forgotten != 0 {
+		t.Errorf("a query: %+v, forgotten up to %d", got, v.mem.Forgotten)
+	}
+	if got := ask(now, a, Claim, "new", 1); !got.Yes || len(v.mem.Grants) != MaxGrants {
+		t.Fatalf("after they have run out: %+v, %d grants", got, len(v.mem.Grants))
+	}
+
+	v = NewVoter(now, c, v.Memory())
+	now += c.TTL
+	if got := ask(now, b, Claim, "gone", 7); got.Why != Older || got.Epoch != 7 {
+		t.Errorf("a forgotten epoch: %+v", got)
+	}
+	if got := ask(now, b, Learn, "", 0); got.Epoch != 7 {
+		t.Errorf("another voter learns %+v", got)
+	}
+	// A node that resumes a unit must still hear who has held it meanwhile.
+	if got := ask(now, b, Query, "c5", 0); got.Epoch != 1 || got.Holder != a {
+		t.Errorf("a unit that is remembered: %+v", got)
+	}
+	if got := ask(now, b, Claim, "gone", 8); !got.Yes {
+		t.Errorf("the next epoch of a forgotten unit: %+v", got)
 	}
 }
