@@ -29,3 +29,6 @@ scripts:
   postinstall: scripts/postinstall
   preremove: scripts/preremove
   postremove: scripts/postremove
+# By default it names the machine that has built it.
+rpm:
+  buildhost: clsync
