@@ -68,6 +68,9 @@ func TestManyMarkedUnits_I1_I9(t *testing.T) {
 	if b.SplitBlocks("e") == "" || len(b.Units()) != maxUnits {
 		t.Errorf("held %q, %d units", b.SplitBlocks("e"), len(b.Units()))
 	}
+	if n := len(b.units.splits); n != maxUnits {
+		t.Errorf("%d units are found by name after two have made room", n)
+	}
 	// As many splits as are remembered, and one more, are refused whole.
 	rogue := ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: each + 2}, Since: signature.VersionVector{other: each + 1}}}
 	for i := range maxUnits {

@@ -261,6 +261,13 @@ func TestSplitUnitByHand_I9(t *testing.T) {
 			return out
 		})
 	}
+	// Every split is held for a moment. Only the decider knows that this one stays so, and why.
+	c.Until("held because of the clocks", wait, func() string {
+		if problems := fmt.Sprint(a.Status().Problems, b.Status().Problems); !strings.Contains(problems, "the clock of b is up to") {
+			return problems
+		}
+		return ""
+	})
 	write(t, a.Path("c2", "other"), "other units go on\n")
 	c.Until("the other unit goes on", wait, func() string {
 		if got := read(t, b.Path("c2", "other")); got != "other units go on\n" {
