@@ -83,7 +83,6 @@ func newWorld(t testing.TB) *world {
 		}
 	}
 	w.listenSyslog()
-	w.check(os.Chmod(program, 0o755)) // other users run it too, whatever our umask is
 	w.write("our/clsync", "")
 	w.mount(program, w.path("our/clsync"), "", unix.MS_BIND, "")
 	return w
@@ -317,7 +316,7 @@ func (w *world) equal(a, b string, limit time.Duration) {
 func (w *world) become(a, b string, limit time.Duration, compare func(a, b string) string) {
 	w.t.Helper()
 	deadline := time.Now().Add(limit)
-	for pause := 20 * time.Millisecond; ; pause = min(2*pause, 200*time.Millisecond) { // each look starts rsync
+	for pause := 20 * time.Millisecond; ; pause = min(2*pause, 200*time.Millisecond) {
 		late := time.Now().After(deadline) // before the look, which may take long
 		diff := compare(a, b)
 		if diff == "" {
@@ -326,7 +325,7 @@ func (w *world) become(a, b string, limit time.Duration, compare func(a, b strin
 		if late {
 			w.t.Fatalf("%s and %s differ after %s:\n%s", a, b, limit, diff)
 		}
-		time.Sleep(pause) // between two looks, for no other end
+		time.Sleep(pause) // only spaces the comparisons, each of which starts rsync; the deadline alone judges
 	}
 }
 

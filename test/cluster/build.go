@@ -109,7 +109,7 @@ func build(k kind) (string, error) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}
-	return path, nil
+	return path, os.Chmod(path, 0o755) // other users run it too, whatever our umask is
 }
 
 func removeBinaries() {
