@@ -116,3 +116,38 @@ func TestSplitWaitsForAppliesInItsUnit_I8(t *testing.T) {
 		t.Errorf("asked %d times after the apply", n)
 	}
 }
+
+func TestPartyWithoutSession_I8(t *testing.T) {
+	b := apart(t)
+	b.step(theirs(true))
+	for _, c := range []struct {
+		after Event
+		want  signature.NodeID
+	}{
+		{Tick{}, signature.NodeID{}},
+		{PeerDown{ID: other.Node}, other.Node},
+		{PeerUp{ID: other.Node}, signature.NodeID{}},
+		{PeerDown{ID: other.Node}, other.Node},
+		{NodeRemoved{ID: other.Node}, signature.NodeID{}},
+	} {
+		b.step(c.after)
+		if got := b.PartyWithoutSession("c"); got != c.want {
+			t.Errorf("after %T: %v, want %v", c.after, got, c.want)
+		}
+	}
+}
+
+// Nodes that know of different parties may each take themselves for the first. A party of both refuses one of them.
+func TestPartyLeavesOnlyToAnEarlierParty_I8(t *testing.T) {
+	b := apart(t)
+	b.step(theirs(true))
+	first := signature.Actor{Node: signature.NodeID{0, 1}, Incarnation: 1}
+	if b.LeavesTo("c", other.Node) || b.LeavesTo("c", first.Node) {
+		t.Error("leaves it to a later party, or to a node that is none")
+	}
+	b.step(PeerUp{ID: first.Node})
+	b.step(reported(first, first, other))
+	if !b.LeavesTo("c", first.Node) {
+		t.Error("does not leave it to an earlier party")
+	}
+}

@@ -114,6 +114,19 @@ func (c *Core) Decider(name string) (first signature.NodeID) {
 	return first
 }
 
+// PartyWithoutSession returns another party of a unit's split whose session has not begun here, or zero.
+// Until it has, this node knows neither what that party has announced, nor that it ranks first.
+func (c *Core) PartyWithoutSession(name string) signature.NodeID {
+	if u := c.units.splits[name]; u != nil {
+		for _, p := range c.units.partiesLeft(u) {
+			if id := p.Actor.Node; id != c.cfg.Self.Node && c.peers.connected[id] == nil {
+				return id
+			}
+		}
+	}
+	return signature.NodeID{}
+}
+
 // party reports whether a node is a party of the unit's split.
 func (u *splitUnit) party(id signature.NodeID) bool {
 	return slices.ContainsFunc(u.split.Parties, func(p signature.Party) bool { return p.Actor.Node == id })

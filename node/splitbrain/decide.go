@@ -121,6 +121,9 @@ func (sb *Resolver) openCase(ctx context.Context, task replica.DecideTask) (c sp
 // got that far.
 func (sb *Resolver) decideCase(ctx context.Context, task replica.DecideTask, c splitCase, run uint64) (j decision, ran bool) {
 	asked, err := sb.askSides(ctx, c, run)
+	if err == nil {
+		err = sb.checkSessions(ctx, c.unit)
+	}
 	if err != nil {
 		return retry(err.Error()), false
 	}

@@ -81,6 +81,18 @@ func (sb *Resolver) askClock(ctx context.Context, peer signature.NodeID) (verdic
 	return verdict.Clock{Ahead: verdict.Seconds(at.Sub(sent.Add(half))), Error: verdict.Seconds(half)}, nil
 }
 
+// checkSessions fails unless the core has a session with each party. An answer may come before the party's first head.
+func (sb *Resolver) checkSessions(ctx context.Context, u unit.Name) error {
+	var absent signature.NodeID
+	if err := sb.tree.Call(ctx, func() { absent = sb.tree.Core().PartyWithoutSession(string(u)) }); err != nil {
+		return err
+	}
+	if !absent.IsZero() {
+		return fmt.Errorf("waits for a session with %s", sb.tree.Node.KnownName(absent))
+	}
+	return nil
+}
+
 // awaitRecords waits until this node knows what the parties had announced when they answered. A session that has
 // outlasted a short outage may be far behind. After recordsTimeout the case is decided by what has come.
 func (sb *Resolver) awaitRecords(ctx context.Context, u unit.Name, asked map[signature.NodeID]askedNode) {

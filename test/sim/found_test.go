@@ -73,6 +73,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"a rotten file is parted from its other name":      run{leases: true, rot: true}.draw(2970),
 		"an open file on an untouched backup node":         run{among: allFaults, backup: true}.draw(920121),
 		"written in the second in which a link is removed": run{among: allFaults, patterns: true}.draw(920899),
+		"a restarted party has not heard of the others":    run{units: true, neighbour: true}.draw(1033368),
 	} {
 		for _, h.eager = range []bool{true, false} {
 			if s := play(h, nil); s.failure != "" {

@@ -111,6 +111,7 @@ var coreMutations = []mutation{
 	{"inspections from before a switch of branches are void", `u := us.at(p); u != nil`, `$0 && !OFF`},
 	{"a party decides, not the lowest of those who are there", `theirs != u.party(first)`, `$0 && !OFF`},
 	{"a party lets no node decide that ranks after it", `u.party(id) && id.Compare(self) < 0`, `$0 || OFF`},
+	{"a split is decided only in a session with each party", `id != c.cfg.Self.Node && c.peers.connected[id] == nil`, `$0 && !OFF`},
 	{"a split is decided only once we know what each peer brought", `!us.known.CoversAll(p.knownAtStart) {`, `!us.known.CoversAll(p.knownAtStart) && !OFF {`},
 	{"of two verdicts over a unit one counts everywhere", `case n > 0:`, `case n > 0 || OFF && n != 0:`},
 	{"a late report of a split is no other case", `u.split.Found.Join(s.Found)`, `if $0 && OFF { was = signature.Case{} }`},

@@ -291,7 +291,7 @@ func (n *tenant) mayDecide() bool {
 			}
 		}
 	}
-	return n.core.Decides(t.Unit)
+	return n.core.PartyWithoutSession(t.Unit).IsZero() && n.core.Decides(t.Unit)
 }
 
 // decide is what a program says, and an operator where it says nothing. It is run once for
