@@ -23,6 +23,7 @@ func (s *Status) FindProblems(now time.Time) {
 			s.notice("Tree %s can remember no more units: a split brain of a further one is not found, and its variants are mixed. "+
 				"Bring absent nodes back. If this stays, put some units into a tree of their own", Escape(t.Name))
 		}
+		s.noteIncarnations(t)
 	}
 	s.nodeProblems(now)
 	s.configProblems()
@@ -45,6 +46,22 @@ func (s *Status) FindProblems(now time.Time) {
 	}
 	s.Healthy = len(s.Problems) == 0
 }
+
+// noteIncarnations warns early of a limit that takes years to reach, since its remedy stops all nodes.
+func (s *Status) noteIncarnations(t Tree) {
+	say := s.notice
+	switch left := signature.MaxActors - t.Incarnations; {
+	case left > signature.MaxActors/4:
+		return
+	case left <= signature.MaxActors/16:
+		say = s.problem
+	}
+	say("Tree %s has used %d of %d incarnations. Each reboot of a node takes one, and without one the tree stops. %s",
+		Escape(t.Name), t.Incarnations, signature.MaxActors, RenewIndexes)
+}
+
+// RenewIndexes is the remedy for a tree that runs out of incarnations.
+const RenewIndexes = "Renew its index on all nodes at once: see docs/recovery.md"
 
 func (s *Status) problem(format string, args ...any) {
 	s.Problems = append(s.Problems, fmt.Sprintf(format, args...))

@@ -139,6 +139,7 @@ type Tree struct {
 	Queue         int64       `json:"queue"`             // hinted paths not yet inspected
 	FirstMerge    *FirstMerge `json:"first_merge,omitempty"`
 	UnitsFull     bool        `json:"units_full,omitempty"` // a split of a further unit would not be found
+	Incarnations  int         `json:"incarnations"`         // of all nodes, at most signature.MaxActors
 	KeptLost      int64       `json:"kept_lost,omitempty"`  // kept states that somebody deleted with .clsync within the last day
 	Undecided     int64       `json:"undecided"`            // paths with several versions, no verdict yet
 	Local         int64       `json:"local"`                // changed here on a receive-only tree

@@ -41,7 +41,7 @@ func (c *Core) checkVectors(cs signature.Changeset) *Notice {
 	}
 	if actors > signature.MaxActors {
 		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf(
-			"peer sent too many actors (%d, limit %d); its changes are refused", actors, signature.MaxActors)}
+			"peer sent too many actors (%d, limit %d); its changes are refused. After years of reboots, renew the index on all nodes at once: see docs/recovery.md", actors, signature.MaxActors)}
 	}
 	return nil
 }

@@ -2,11 +2,13 @@ package tree
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
 	"time"
 
+	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
@@ -70,6 +72,9 @@ func (t *Tree) openIndex() error {
 		meta.Reserved = 1
 		meta.Known = meta.Known.Clone()
 		meta.Known[t.actor] = 1
+		if len(meta.Known) > signature.MaxActors {
+			return fmt.Errorf("all %d incarnations are used. %s", signature.MaxActors, control.RenewIndexes)
+		}
 	}
 	for _, k := range meta.Peers {
 		t.sharedSeq = max(t.sharedSeq, k[t.actor])

@@ -91,7 +91,7 @@ func (t *Tree) loopStatus() control.Tree {
 			s.BlockedUnits = append(s.BlockedUnits, control.PathNote{Path: name, Reason: control.AwaitsCopy})
 		}
 	}
-	s.UnitsFull = t.core.UnitsFull()
+	s.UnitsFull, s.Incarnations = t.core.UnitsFull(), len(t.core.Known())
 	s.Frozen, s.Unleased = t.Operations.Frozen(), t.Operations.Unleased()
 	now := clock.Now()
 	s.Behind, s.Reading = t.Units.Points.AllBehind(now), t.Scanner.Reading(now)
