@@ -84,6 +84,11 @@ func (t *Tree) openIndex() error {
 		journal = append(journal, e)
 		return true
 	})
+	if found.State != index.Continued || older {
+		if err := dropHistory(dir); err != nil {
+			return err
+		}
+	}
 	if t.history, err = openHistory(dir); err != nil {
 		t.Log.Warn("the history of paths cannot be read; a conflict is decided by the newest version alone", "err", err)
 	}

@@ -64,6 +64,15 @@ func openHistory(dir string) (*historyStore, error) {
 	return s, errors.Join(err, os.Remove(s.path), s.open())
 }
 
+// dropHistory is for a tree whose index was lost or rolled back. A path may have one of its old contents again, which
+// only the index knew. If the other nodes lack theirs too, each would take that for an old copy, and delete it.
+func dropHistory(dir string) error {
+	if err := os.Remove(filepath.Join(dir, historyFile)); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
 func (s *historyStore) open() error {
 	// bbolt reads all pages in a goroutine of its own, where a panic would end the daemon.
 	if err := index.VerifyPages(s.path); err != nil && !errors.Is(err, os.ErrNotExist) {

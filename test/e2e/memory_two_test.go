@@ -55,3 +55,37 @@ func twoForget(t *testing.T, forget func(index, earlier string) error) {
 	write(t, a.Path("afterwards"), "a")
 	c.WaitIdentical(wait)
 }
+
+// A path may have a content again that it once lost. Only an index can tell that from a newcomer's old copy.
+func TestAllLoseTheirIndex_I2(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{})
+	a := c.Nodes[0]
+	for _, release := range []string{"1", "2", "1"} {
+		must(t, os.RemoveAll(a.Path("current")))
+		must(t, os.Symlink(release, a.Path("current")))
+		write(t, a.Path("settings"), release)
+		must(t, os.RemoveAll(a.Path("cache2")))
+		must(t, os.RemoveAll(a.Path("cache1")))
+		must(t, os.Mkdir(a.Path("cache"+release), 0o755))
+		c.WaitIdentical(wait)
+		c.WaitAtRest(wait)
+	}
+	for _, n := range c.Nodes {
+		n.Stop()
+	}
+	for _, n := range c.Nodes {
+		must(t, os.Remove(indexOf(n)))
+		n.Start()
+	}
+	c.WaitConnected(wait)
+	arrives(t, c, a, "afterwards")
+	c.WaitAtRest(wait)
+	for _, n := range c.Nodes {
+		for _, name := range []string{"current", "settings", "cache1"} {
+			if _, err := os.Lstat(n.Path(name)); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+}
