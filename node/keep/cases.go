@@ -35,7 +35,7 @@ func IsWholeUnit(k disk.Conflict) bool {
 
 // Note explains to people why a version is kept.
 func (st *Store) Note(kept signature.Version) disk.Note {
-	n := disk.Note{Stamp: kept.Stamp, Why: "changed at the same time elsewhere; the newest is shown", Node: st.tree.Node.Name(), Ran: st.RunTime()}
+	n := disk.Note{Stamp: kept.Stamp, Why: "changed at the same time elsewhere; the newest is shown", Node: st.tree.Node.Name(), Ran: st.EntryTime()}
 	if kept.Dot.IsZero() {
 		switch {
 		case kept.Case == signature.Overriding:

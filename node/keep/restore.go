@@ -43,7 +43,7 @@ func (st *Store) copyBack(ctx context.Context, r *inspect.Root, file string, p s
 	}
 	defer d.Close()
 	keep := func(dir *os.File, name string) error {
-		c, err := d.KeepReplaced(ctx, dir, name, p, disk.Note{Why: "stood here before a kept state was restored", Node: st.tree.Node.Name(), Ran: st.RunTime()})
+		c, err := d.KeepReplaced(ctx, dir, name, p, disk.Note{Why: "stood here before a kept state was restored", Node: st.tree.Node.Name(), Ran: st.EntryTime()})
 		if err == nil {
 			st.Add(c.ID, c.Sig.Hash)
 		}

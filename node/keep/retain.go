@@ -77,6 +77,7 @@ func (st *Store) review(ctx context.Context, age time.Duration, size int64) time
 		}
 		return retainLatest
 	}
+	st.catchUp(all)
 	kept, err := st.unpinned(slices.DeleteFunc(slices.Clone(all), isSnapshot))
 	if err != nil {
 		st.tree.Log.Warn("nothing is dropped from the conflict store", "err", err)

@@ -28,13 +28,12 @@ type Store struct {
 	root *root.Disk
 
 	catalog
+	runClock
 	Resting    atomic.Int64 // files in the grace pool
 	adopting   atomic.Int64 // queued jobs of AdoptBeside
 	incomplete atomic.Bool  // the catalog may lack entries that could not be read
 	lost       lostMetadata
 	reloaded   chan struct{} // wakes Retain
-	began      time.Time     // when the index was opened
-	ranBefore  time.Duration // the tree's run time until then
 
 	// These are owned by the job goroutine.
 	expiryQueued   bool
@@ -46,12 +45,6 @@ type Store struct {
 func New(t *shell.Tree, dk *root.Disk) *Store {
 	return &Store{tree: t, root: dk, reloaded: make(chan struct{}, 1)}
 }
-
-// StartClock goes on counting the run time from what the index has stored.
-func (st *Store) StartClock(before time.Duration) { st.began, st.ranBefore = clock.Now(), before }
-
-// RunTime returns how long the tree has run in total since its index was created.
-func (st *Store) RunTime() time.Duration { return st.ranBefore + time.Since(st.began) }
 
 // Each answer costs the core a step, and after a partition there may be very many. So they are gathered
 // for answerEvery, but none waits behind the copy of a file above slowCopy.
@@ -200,7 +193,7 @@ func (st *Store) Salvage(ctx context.Context, task replica.SalvageTask) {
 	for _, f := range task.Files {
 		files = append(files, disk.SwapItem{Path: f.Path, Target: f.Version.Sig.Bare(), Content: disk.Content{Batch: root.BatchName(f.Staged.Batch), Staged: string(f.Path)}})
 	}
-	note := disk.Note{Node: st.tree.Node.KnownName(task.From), Ran: st.RunTime(),
+	note := disk.Note{Node: st.tree.Node.KnownName(task.From), Ran: st.EntryTime(),
 		Why: "an incomplete variant: only the files that had arrived after the point from which the unit was started here"}
 	err := st.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 		id, err := d.KeepStaged(ctx, unit.Name(task.Unit).Folder(), files, IncompleteCase, note)

@@ -106,7 +106,7 @@ func (sb *Resolver) exchange(ctx context.Context, ev replica.Swapped, ready *dis
 	}
 	winner, kept := sb.tree.Node.KnownName(task.Verdict.Winner), ""
 	ev.Err = sb.root.UseOnce(ctx, func(r *inspect.Root, d *disk.Tree) (err error) {
-		kept, err = d.Exchange(ctx, ready, disk.Note{Ran: sb.kept.RunTime(), Version: task.Branch.String(),
+		kept, err = d.Exchange(ctx, ready, disk.Note{Ran: sb.kept.EntryTime(), Version: task.Branch.String(),
 			Why: "changed on two sides while they were apart; the variant of " + winner + " has won"})
 		if ev.Done = err == nil || kept != ""; !ev.Done {
 			return err

@@ -47,7 +47,6 @@ func (t *Tree) openIndex() error {
 	if found.State == index.Continued && meta.Actor == (signature.Actor{}) {
 		found.State = index.Fresh // the run that began it ended before its first commit
 	}
-	t.Kept.StartClock(meta.Ran)
 	if found.State == index.Damaged {
 		t.Log.Error("index was damaged and is begun anew from what is on disk; nothing is deleted by it. Look after the disk (dmesg, smartctl), then remove the file set aside",
 			"err", found.Reason, "aside", found.Aside)
@@ -56,6 +55,8 @@ func (t *Tree) openIndex() error {
 		t.Log.Info("index of an earlier program rebuilt", "format", found.Upgraded)
 	}
 	mismatch, older := t.Root.DetectRollback(found, meta, at)
+	forgot := found.State != index.Continued || older
+	t.Kept.StartClock(meta.Ran, forgot)
 	if found.State == index.Continued && !found.Clean && !continuous && !mismatch.Is {
 		n := replica.AfterPowerCut(t.index, t.node.ID(), meta.Watermark.When)
 		t.Log.Info("the power may have been cut; the files last written here are read again, and a scrub begins", "files", n)
@@ -84,7 +85,7 @@ func (t *Tree) openIndex() error {
 		journal = append(journal, e)
 		return true
 	})
-	if found.State != index.Continued || older {
+	if forgot {
 		if err := dropHistory(dir); err != nil {
 			return err
 		}

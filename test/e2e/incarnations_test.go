@@ -12,18 +12,15 @@ import (
 	"github.com/clsync/clsync/test/cluster"
 )
 
-// age gives a stopped node's index that many incarnations. Its next start adds one.
-func age(t *testing.T, n *cluster.Node, incarnations int) {
+// editIndex changes a stopped node's index as years would.
+func editIndex(t *testing.T, n *cluster.Node, edit func(*index.Meta)) {
 	t.Helper()
 	store, err := index.Open(filepath.Dir(indexOf(n)), index.Proof{})
 	must(t, err)
 	meta := store.Meta()
-	for i := uint64(1); len(meta.Known) < incarnations; i++ {
-		meta.Known[signature.Actor{Node: meta.Actor.Node, Incarnation: i}] = 1
-	}
+	edit(&meta)
 	must(t, store.Commit(meta))
 	must(t, store.Close())
-	must(t, os.RemoveAll(filepath.Join(n.Dir, "run", "index-data"))) // the continuity proof, which no reboot leaves
 }
 
 // Years of reboots use up the incarnations. That is said in time, and the manual's remedy loses nothing and sends nothing.
@@ -49,7 +46,12 @@ func TestIncarnationsRunOut_I2_I12(t *testing.T) {
 	}
 	reboot := func(n *cluster.Node, incarnations int) {
 		n.Stop()
-		age(t, n, incarnations)
+		editIndex(t, n, func(m *index.Meta) {
+			for i := uint64(1); len(m.Known) < incarnations; i++ {
+				m.Known[signature.Actor{Node: m.Actor.Node, Incarnation: i}] = 1
+			}
+		})
+		must(t, os.Remove(filepath.Join(n.Dir, "run", "index-data"))) // the continuity proof: this start adds one more
 		n.Start()
 	}
 	reboot(a, 3071)

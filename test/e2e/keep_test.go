@@ -8,7 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/clsync/clsync/signature/index"
 	"github.com/clsync/clsync/test/cluster"
 )
 
@@ -85,6 +87,38 @@ func TestKeptIsDropped(t *testing.T) {
 	c.Until("without what is old", wait, func() string { return strings.Join(kept(), "\n") })
 	c.WaitConnected(wait)
 	c.WaitIdentical(wait)
+}
+
+// Entries age by the tree's run time, which the index counts. A new index must not make them wait that long again.
+func TestKeptAgesWithoutIndex(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	for _, n := range c.Nodes {
+		n.Stop()
+	}
+	editIndex(t, a, func(m *index.Meta) { m.Ran = 700 * 24 * time.Hour })
+	for _, n := range c.Nodes {
+		write(t, n.Path("f"), "of "+n.Name)
+	}
+	past := time.Now().Add(-time.Hour)
+	must(t, os.Chtimes(a.Path("f"), past, past))
+	a.Start()
+	b.Start()
+	keeps(t, c, a, "of a")
+	c.WaitDecided(wait)
+	a.Stop()
+	must(t, os.Remove(indexOf(a)))
+	a.Start()
+	c.WaitIdentical(wait)
+	keeps(t, c, a, "of a")
+	reload(t, c, a, "clsync.toml", func(text string) string { return text + "keep_for = \"1s\"\n" })
+	c.Until("dropped", wait, func() string {
+		if n := a.TreeStatus().Conflicts; n > 0 {
+			return fmt.Sprint(n, " kept")
+		}
+		return ""
+	})
 }
 
 // keeps waits until a content is in a node's conflict store, as a file or in a folder.

@@ -290,7 +290,7 @@ func (ops *Operations) exchange(ctx context.Context, u unit.Name, ready *disk.Pr
 	defer ops.tree.Deliver(replica.Stopped{Unit: string(u)})
 	err := ops.tree.RunJob(ctx, func(ctx context.Context) error {
 		return ops.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
-			id, err := d.Exchange(ctx, ready, disk.Note{Why: "stood here before " + from + " took its place", Ran: ops.kept.RunTime()})
+			id, err := d.Exchange(ctx, ready, disk.Note{Why: "stood here before " + from + " took its place", Ran: ops.kept.EntryTime()})
 			if id != "" {
 				ops.kept.ReadEntry(ctx, id)
 				ops.units.NoteMove(u, "put back to %s; what stood there is kept as %s", from, id)

@@ -87,7 +87,7 @@ func (op *operation) snapshot(ctx context.Context, name string) error {
 	}
 	return op.phase("keep", func() error {
 		return ops.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
-			id, err := d.KeepStaged(ctx, view.Folder, view.Items(), control.SnapshotCase+name, disk.Note{Why: "snapshot " + name, Ran: ops.kept.RunTime()})
+			id, err := d.KeepStaged(ctx, view.Folder, view.Items(), control.SnapshotCase+name, disk.Note{Why: "snapshot " + name, Ran: ops.kept.EntryTime()})
 			if err == nil {
 				ops.kept.ReadEntry(ctx, id)
 			}
