@@ -21,7 +21,7 @@ func (s *Status) FindProblems(now time.Time) {
 		s.Problems = append(s.Problems, t.problems(now, len(s.Trees) == 1)...)
 		if t.UnitsFull { // no problem, since it may last for good
 			s.notice("Tree %s can remember no more units: a split brain of a further one is not found, and its variants are mixed. "+
-				"Bring absent nodes back. If this stays, put some units into a tree of their own", Escape(t.Name))
+				"Bring absent nodes back. If this stays, put some units into a tree of their own. If most were split once and are gone, renew the index on all nodes at once: see docs/recovery.md", Escape(t.Name))
 		}
 		s.noteIncarnations(t)
 	}
