@@ -62,7 +62,8 @@ demo:
 # The daemon tests wait half of their time, so they come first. What only computes gets the processor then, and reports at the end.
 # The last four steps also wait much, so two of them run at a time.
 .PHONY: test
-test: install-deps build
+test:
+	$(MAKE) --no-print-directory --jobs=2 install-deps build
 	step='$(MAKE) --no-print-directory'; failed=0; \
 	nice -n 19 $$step caches >$(BIN)/caches.log 2>&1 & filling=$$!; \
 	nice -n 19 $$step vet staticcheck typecheck unit-cores simulation >$(BIN)/computed.log 2>&1 & computing=$$!; \
