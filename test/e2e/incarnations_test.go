@@ -23,7 +23,7 @@ func editIndex(t *testing.T, n *cluster.Node, edit func(*index.Meta)) {
 	must(t, store.Close())
 }
 
-// Years of reboots use up the incarnations. That is said in time, and the manual's remedy loses nothing and sends nothing.
+// Years of reboots use up the incarnations. That is said in time, and the manual's remedy loses nothing and sends no equal file.
 func TestIncarnationsRunOut_I2_I12(t *testing.T) {
 	t.Parallel()
 	c := connected(t, cluster.Options{Service: true})

@@ -56,36 +56,59 @@ func twoForget(t *testing.T, forget func(index, earlier string) error) {
 	c.WaitIdentical(wait)
 }
 
-// A path may have a content again that it once lost. Only an index can tell that from a newcomer's old copy.
+// A path may have a content again that it once lost. Only the latest index can tell that from a newcomer's old copy.
 func TestAllLoseTheirIndex_I2(t *testing.T) {
 	t.Parallel()
+	for name, forget := range map[string]func(index, earlier string) error{
+		"removed": func(index, _ string) error { return os.Remove(index) },
+		"damaged": func(index, _ string) error { return os.WriteFile(index, []byte("garbage"), 0o600) },
+		"earlier": func(index, earlier string) error { return os.WriteFile(index, []byte(earlier), 0o600) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			allForget(t, forget)
+		})
+	}
+}
+
+func allForget(t *testing.T, forget func(index, earlier string) error) {
 	c := connected(t, cluster.Options{})
 	a := c.Nodes[0]
-	for _, release := range []string{"1", "2", "1"} {
-		must(t, os.RemoveAll(a.Path("current")))
+	deploy := func(release string) {
+		for _, name := range []string{"current", "cache1", "cache2"} {
+			must(t, os.RemoveAll(a.Path(name)))
+		}
 		must(t, os.Symlink(release, a.Path("current")))
 		write(t, a.Path("settings"), release)
-		must(t, os.RemoveAll(a.Path("cache2")))
-		must(t, os.RemoveAll(a.Path("cache1")))
 		must(t, os.Mkdir(a.Path("cache"+release), 0o755))
 		c.WaitIdentical(wait)
 		c.WaitAtRest(wait)
 	}
-	for _, n := range c.Nodes {
-		n.Stop()
+	restart := func(meanwhile func(*cluster.Node)) {
+		for _, n := range c.Nodes {
+			n.Stop()
+		}
+		for _, n := range c.Nodes {
+			meanwhile(n)
+			n.Start()
+		}
+		c.WaitConnected(wait)
 	}
-	for _, n := range c.Nodes {
-		must(t, os.Remove(indexOf(n)))
-		n.Start()
-	}
-	c.WaitConnected(wait)
+	deploy("1")
+	deploy("2")
+	earlier := map[*cluster.Node]string{}
+	restart(func(n *cluster.Node) { earlier[n] = read(t, indexOf(n)) })
+	deploy("1")
+	restart(func(n *cluster.Node) { must(t, forget(indexOf(n), earlier[n])) })
 	arrives(t, c, a, "afterwards")
 	c.WaitAtRest(wait)
 	for _, n := range c.Nodes {
-		for _, name := range []string{"current", "settings", "cache1"} {
-			if _, err := os.Lstat(n.Path(name)); err != nil {
-				t.Error(err)
-			}
+		current, err := os.Readlink(n.Path("current"))
+		must(t, err)
+		_, err = os.Lstat(n.Path("cache1"))
+		must(t, err)
+		if settings := read(t, n.Path("settings")); current != "1" || settings != "1" {
+			t.Errorf("%s is at release %s, with the settings of %s", n.Name, current, settings)
 		}
 	}
 }
