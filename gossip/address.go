@@ -2,37 +2,121 @@ package gossip
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/clsync/clsync/signature/clock"
 )
 
 // askRoutes is the timeout for finding a route to the seeds. They may be host names, and
 // DNS may not work yet after a boot.
 const askRoutes = 2 * time.Second
 
-// ownAddr finds the address by which others are most likely to reach this machine: the one
-// from which it reaches a seed, or else the likeliest that it has.
-func ownAddr(seeds []string) (netip.Addr, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), askRoutes)
+// awaitAddress is how often a machine without a network looks whether that has come.
+const awaitAddress = time.Second
+
+// awaitMove returns when ctx ends, or with a better address than c.own. The network may come up after
+// clsync, as with DHCP or a VPN. The choice is made anew only if what it depends on has changed, since
+// it asks DNS, and the kernel may vary the source address where it has several routes.
+func (c *Cluster) awaitMove(ctx context.Context) netip.Addr {
+	var last string
+	var outer, again bool
+	for {
+		wait := min(awaitAddress, c.pace.rescan)
+		if outer {
+			wait = clock.OnBeat(c.pace.rescan)
+		}
+		select {
+		case <-ctx.Done():
+			return c.own
+		case <-time.After(wait):
+		}
+		addrs, err := net.InterfaceAddrs()
+		if err != nil {
+			continue
+		}
+		var seeds, hosts []string
+		for _, s := range c.Seeds() {
+			seeds, hosts = append(seeds, s.Addr), append(hosts, s.Hosts...)
+		}
+		now := fmt.Sprint(addrs, hosts, c.peerAddrs())
+		if now == last && !again {
+			continue
+		}
+		own, isOuter, err := c.ownAddr(ctx, seeds)
+		if err != nil {
+			continue
+		}
+		if own != c.own {
+			return own
+		}
+		last, outer, again = now, isOuter, now != last // the routes of a new address may follow it
+	}
+}
+
+// ownAddr finds the address by which others are most likely to reach this machine, and tells whether that is an outer one.
+func (c *Cluster) ownAddr(ctx context.Context, seeds []string) (own netip.Addr, outer bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askRoutes)
 	defer cancel()
-	for _, seed := range seeds {
-		if a := sourceTo(ctx, seed); a.IsValid() && !a.IsLoopback() {
-			return a, nil
+	links, err := ownLinks()
+	if err != nil {
+		return own, false, err
+	}
+	var toSeeds, toPeers []netip.Addr
+	for _, peer := range c.peerAddrs() {
+		if a := sourceTo(ctx, peer.String()); isOuter(links, a) && a != peer.Addr() {
+			toPeers = append(toPeers, a)
 		}
 	}
+	for _, seed := range seeds {
+		if a := sourceTo(ctx, seed); a.IsValid() && !a.IsLoopback() {
+			toSeeds = append(toSeeds, a)
+			if !c.own.IsValid() || a == c.own {
+				break // the others would not change the choice
+			}
+		}
+	}
+	own = choose(c.own, toSeeds, toPeers, links)
+	return own, isOuter(links, own), nil
+}
+
+// choose returns an address from which this machine reaches a seed, or else a peer, or else the likeliest
+// that it has. The current one stays if it is as good.
+func choose(current netip.Addr, toSeeds, toPeers []netip.Addr, links []ownLink) netip.Addr {
+	sources := toSeeds
+	if len(sources) == 0 {
+		sources = toPeers
+		if best := likeliest(links); !current.IsValid() || !isOuter(links, current) && isOuter(links, best) {
+			current = best
+		}
+	}
+	if len(sources) == 0 || slices.Contains(sources, current) {
+		return current
+	}
+	return sources[0]
+}
+
+// isOuter reports whether this machine has the address, and other machines may reach it.
+func isOuter(links []ownLink, a netip.Addr) bool {
+	return a.IsGlobalUnicast() && slices.ContainsFunc(links, func(l ownLink) bool { return !l.inner && slices.Contains(l.addrs, a) })
+}
+
+func ownLinks() ([]ownLink, error) {
 	links, err := net.Interfaces()
 	if err != nil {
-		return netip.Addr{}, err
+		return nil, err
 	}
 	routed := defaultRoutes()
 	var all []ownLink
 	for _, l := range links {
 		addrs, err := l.Addrs()
 		if err != nil {
-			return netip.Addr{}, err
+			return nil, err
 		}
 		_, err = os.Stat("/sys/class/net/" + l.Name + "/bridge")
 		own := ownLink{inner: err == nil && !routed[l.Name]}
@@ -43,14 +127,14 @@ func ownAddr(seeds []string) (netip.Addr, error) {
 		}
 		all = append(all, own)
 	}
-	return likeliest(all), nil
+	return all, nil
 }
 
-// sourceTo returns the address from which the kernel would send to a seed. Connecting a
+// sourceTo returns the address from which the kernel would send to a host and port. Connecting a
 // datagram socket sends nothing.
-func sourceTo(ctx context.Context, seed string) netip.Addr {
+func sourceTo(ctx context.Context, to string) netip.Addr {
 	var d net.Dialer
-	c, err := d.DialContext(ctx, "udp", seed)
+	c, err := d.DialContext(ctx, "udp", to)
 	if err != nil {
 		return netip.Addr{}
 	}

@@ -5,21 +5,28 @@ import (
 	"testing"
 )
 
-func TestLikeliestAddress(t *testing.T) {
-	link := func(inner bool, addrs ...string) ownLink {
-		l := ownLink{inner: inner}
-		for _, a := range addrs {
-			l.addrs = append(l.addrs, netip.MustParseAddr(a))
-		}
-		return l
+func parseAddrs(addrs ...string) (all []netip.Addr) {
+	for _, a := range addrs {
+		all = append(all, netip.MustParseAddr(a))
 	}
-	lo, docker, lxc := link(false, "127.0.0.1", "::1"), link(true, "172.17.0.1"), link(true, "10.0.3.1", "fe80::1")
+	return all
+}
+
+func outerLink(addrs ...string) ownLink { return ownLink{addrs: parseAddrs(addrs...)} }
+
+var (
+	lo     = outerLink("127.0.0.1", "::1")
+	docker = ownLink{addrs: parseAddrs("172.17.0.1"), inner: true}
+	lxc    = ownLink{addrs: parseAddrs("10.0.3.1", "fe80::1"), inner: true}
+)
+
+func TestLikeliestAddress(t *testing.T) {
 	for want, links := range map[string][]ownLink{
-		"203.0.113.5": {lo, lxc, docker, link(false, "203.0.113.5", "2001:db8::5")},
-		"10.1.2.3":    {lo, lxc, link(false, "203.0.113.5"), link(false, "10.1.2.3"), docker},
-		"2001:db8::5": {docker, lo, link(false, "2001:db8::5")},
+		"203.0.113.5": {lo, lxc, docker, outerLink("203.0.113.5", "2001:db8::5")},
+		"10.1.2.3":    {lo, lxc, outerLink("203.0.113.5"), outerLink("10.1.2.3"), docker},
+		"2001:db8::5": {docker, lo, outerLink("2001:db8::5")},
 		"172.17.0.1":  {lo, docker},
-		"127.0.0.1":   {lo, link(false, "169.254.1.1")},
+		"127.0.0.1":   {lo, outerLink("169.254.1.1")},
 	} {
 		if got := likeliest(links); got.String() != want {
 			t.Errorf("%v, want %s", got, want)
@@ -27,14 +34,45 @@ func TestLikeliestAddress(t *testing.T) {
 	}
 }
 
-// The way to a seed counts, unless it leads no further than this machine.
+func TestChooseAddress(t *testing.T) {
+	const public, private = "203.0.113.5", "10.1.2.3"
+	none, both := []ownLink{lo, lxc}, []ownLink{lo, lxc, outerLink(public), outerLink(private)}
+	for name, tc := range map[string]struct {
+		current, want    string
+		toSeeds, toPeers []netip.Addr
+		links            []ownLink
+	}{
+		"no network yet":                 {want: "10.0.3.1", links: none},
+		"the network has come":           {current: "10.0.3.1", want: private, links: both},
+		"it has gone":                    {current: private, want: private, links: none},
+		"the address is replaced":        {current: "10.1.2.2", want: private, links: both},
+		"a likelier one is added":        {current: public, want: public, links: both},
+		"the first seed counts":          {want: public, toSeeds: parseAddrs(public, private), toPeers: parseAddrs(private), links: both},
+		"any seed keeps an address":      {current: private, want: private, toSeeds: parseAddrs(public, private), links: both},
+		"a VPN now leads to the seed":    {current: public, want: private, toSeeds: parseAddrs(private), links: both},
+		"peers count without a seed":     {current: private, want: public, toPeers: parseAddrs(public), links: both},
+		"the likeliest of ways to peers": {want: private, toPeers: parseAddrs(public, private), links: both},
+	} {
+		current, _ := netip.ParseAddr(tc.current) // invalid if empty
+		if got := choose(current, tc.toSeeds, tc.toPeers, tc.links); got.String() != tc.want {
+			t.Errorf("%s: %v, want %s", name, got, tc.want)
+		}
+	}
+}
+
+// The way to a seed or peer counts, unless it leads no further than this machine.
 func TestAddressTowardSeed(t *testing.T) {
 	if a := sourceTo(t.Context(), "127.0.0.1:9"); !a.IsLoopback() {
 		t.Errorf("%v", a)
 	}
-	a, err := ownAddr([]string{"127.0.0.1:9", "no port"})
-	b, berr := ownAddr(nil)
-	if err != nil || berr != nil || a != b {
-		t.Errorf("%v, %v; without seeds %v, %v", a, err, b, berr)
+	c, err := New(config(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	alone, _, aloneErr := c.ownAddr(t.Context(), nil)
+	c.Remember(nodeID(2), addrPort("127.0.0.1:9"))
+	a, _, err := c.ownAddr(t.Context(), []string{"127.0.0.1:9", "no port"})
+	if err != nil || aloneErr != nil || a != alone {
+		t.Errorf("%v, %v; without seeds %v, %v", a, err, alone, aloneErr)
 	}
 }

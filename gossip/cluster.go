@@ -3,7 +3,6 @@ package gossip
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -17,7 +16,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
@@ -51,14 +49,16 @@ type Cluster struct {
 	listen  func() (link, error)
 	started atomic.Bool
 	nodes   atomic.Int64 // alive, with this one
-	at      netip.AddrPort
-	listens chan struct{} // closed when at is set
+	own     netip.Addr   // the address that was found for this node, unless one is configured; Run owns it
+	at      atomic.Pointer[netip.AddrPort]
+	listens chan struct{} // closed when at is first set
 
 	keys     sync.Mutex // one SetKeys at a time
 	spreadMu sync.Mutex // makes storing and queueing a head atomic, or an older head could be queued last
 
 	mu        sync.Mutex // taken after memberlist's locks and before the mailbox's
 	members   map[signature.NodeID]present
+	peers     map[signature.NodeID]netip.AddrPort // see Remember
 	leaving   map[signature.NodeID]time.Time
 	conflicts map[hintKey]sighting
 }
@@ -94,6 +94,7 @@ func New(cfg Config) (*Cluster, error) {
 		// distinguish two clones that start at the same time.
 		heads:     newHeads(cfg.ID, uint64(clock.Now().UnixNano())&^0xffff|rand.Uint64()&0xffff),
 		members:   map[signature.NodeID]present{},
+		peers:     map[signature.NodeID]netip.AddrPort{},
 		leaving:   map[signature.NodeID]time.Time{},
 		conflicts: map[hintKey]sighting{},
 	}
@@ -103,7 +104,7 @@ func New(cfg Config) (*Cluster, error) {
 		RetransmitMult: c.pace.list().RetransmitMult,
 	}
 	allowed := (&memberlist.Config{CIDRsAllowed: cidrs}).IPAllowed
-	c.listen = func() (link, error) { return listen(c.cfg, allowed, &c.stats.refused) }
+	c.listen = func() (link, error) { return listen(c.cfg, c.own, allowed, &c.stats.refused) }
 	c.seek = newSeeker(cfg.Seeds, c.pace, c.log)
 	c.seek.member, c.seek.present, c.seek.sessionPort = c.isMember, c.isPresent, uint16(cfg.SessionPort)
 	if !cfg.Multicast.Off {
@@ -144,116 +145,12 @@ func (c *Cluster) newCaster() *caster {
 	return k
 }
 
-// Run takes part until ctx ends, then says goodbye, which takes two seconds at the
-// most. Events go to the channel, which stays the caller's. Seeds that do not
-// answer are tried for ever; only sockets that cannot be opened are an error.
-func (c *Cluster) Run(ctx context.Context, events chan<- Event) error {
-	if c.started.Swap(true) {
-		return errors.New("gossip was run before")
-	}
-	t, err := c.listen()
-	if err != nil {
-		return err
-	}
-	adv := t.advertised()
-	c.at = adv
-	close(c.listens)
-	list, err := memberlist.Create(c.listConfig(t))
-	if err != nil {
-		return errors.Join(fmt.Errorf("start memberlist: %w", err), t.Shutdown())
-	}
-	clock.Align() // with memberlist's ticks
-	c.seek.port = adv.Port()
-	c.seek.join = func(id signature.NodeID, addr netip.AddrPort) error {
-		c.stats.tries.Add(1)
-		// The name is for memberlist's log; that of a seed is not known yet.
-		_, err := list.Join([]string{id.String() + "/" + addr.String()})
-		if err == nil {
-			c.stats.joins.Add(1)
-		}
-		return err
-	}
-	c.log.Info("gossip", "addr", adv.String(), "peer", c.cfg.ID.String())
-
-	g, gctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return c.box.run(gctx, events) })
-	g.Go(func() error { return c.seek.run(gctx) })
-	if c.cast != nil {
-		g.Go(func() error { return c.cast.run(gctx) })
-	}
-	<-gctx.Done()
-	t.hangUp() // else a join that hangs would hold up the goodbye
-	err = g.Wait()
-	return errors.Join(err, c.leave(list))
-}
-
-// leave tells every member directly, then lets memberlist spread it.
-func (c *Cluster) leave(list *memberlist.Memberlist) error {
-	bye := farewell{node: c.cfg.ID}.encode()
-	left := make(chan struct{})
-	var pings sync.WaitGroup
-	for id, addr := range c.addresses() {
-		a := memberlist.Address{Name: id.String(), Addr: addr.String()}
-		if err := list.SendToAddress(a, bye); err != nil {
-			c.log.Debug("say goodbye", "peer", id.String(), "err", err)
-		}
-		pings.Go(func() { c.pingUntil(left, list, id, addr) })
-	}
-	if err := list.Leave(c.pace.leave); err != nil {
-		c.log.Debug("leave", "err", err) // the others will notice
-	}
-	close(left)
-	pings.Wait()
-	if err := list.Shutdown(); err != nil {
-		return fmt.Errorf("stop memberlist: %w", err)
-	}
-	return nil
-}
-
-// leavePing is the pause before each ping of a node that leaves. A message is repeated only so often, and
-// without the pause the quickest member would get all repetitions.
-const leavePing = 10 * time.Millisecond
-
-// pingUntil pings a member until done is closed or it does not answer. Pings carry memberlist's leave
-// message, which would otherwise wait for a tick that this node does not live to see.
-func (c *Cluster) pingUntil(done <-chan struct{}, list *memberlist.Memberlist, id signature.NodeID, addr netip.AddrPort) {
-	for {
-		select {
-		case <-done:
-			return
-		case <-time.After(leavePing):
-		}
-		if _, err := list.Ping(id.String(), net.UDPAddrFromAddrPort(addr)); err != nil {
-			c.log.Debug("say goodbye", "peer", id.String(), "err", err)
-			return
-		}
-	}
-}
-
-func (c *Cluster) listConfig(t memberlist.Transport) *memberlist.Config {
-	m := c.pace.list()
-	d := delegate{c}
-	m.Name = c.cfg.ID.String()
-	m.Transport = t
-	m.Label = c.cfg.label()
-	m.Keyring = c.ring
-	m.GossipVerifyIncoming, m.GossipVerifyOutgoing = true, true
-	m.EnableCompression = false // little to gain; what members send compressed is unpacked all the same
-	m.RequireNodeNames = true
-	m.CIDRsAllowed = c.cidrs
-	m.Delegate, m.Events, m.Alive, m.Conflict = d, d, d, d
-	m.Logger = newBridge(c.log, c.names, c.stranger)
-	return m
-}
-
 // Addr is where others reach this node's gossip; invalid before Run listens.
 func (c *Cluster) Addr() netip.AddrPort {
-	select {
-	case <-c.listens:
-		return c.at
-	default:
-		return netip.AddrPort{}
+	if at := c.at.Load(); at != nil {
+		return *at
 	}
+	return netip.AddrPort{}
 }
 
 // Listens is closed once Run listens.

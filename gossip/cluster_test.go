@@ -75,7 +75,7 @@ func TestLeftIsNotLookedFor(t *testing.T) {
 		Meta: meta{id: nodeID(2), port: 7002, name: "node-2", version: "v-test"}.encode(),
 	}
 	bye := func(d delegate) { d.NotifyMsg(farewell{nodeID(2)}.encode()) }
-	leave := func(d delegate) { d.NotifyLeave(node) }
+	leave := func(d delegate) { d.gone(node) }
 	for name, tc := range map[string]struct {
 		steps  []func(delegate)
 		sought int
@@ -88,7 +88,7 @@ func TestLeftIsNotLookedFor(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		delegate{c}.NotifyJoin(node)
+		delegate{c}.alive(node)
 		for _, step := range tc.steps {
 			step(delegate{c})
 		}

@@ -172,6 +172,12 @@ func (c Config) Validate() error {
 	return checkKeys("beacon", c.BeaconKeys)
 }
 
+// findsAddress reports whether a valid c leaves the address to advertise open.
+func (c Config) findsAddress() bool {
+	at, _ := parseListen(c.Listen)
+	return c.Advertise == "" && (!at.Addr().IsValid() || at.Addr().IsUnspecified())
+}
+
 func checkKeys(what string, keys [][]byte) error {
 	if len(keys) == 0 || len(keys) > maxKeys {
 		return fmt.Errorf("%w: %d %s keys, want 1 to %d", ErrConfig, len(keys), what, maxKeys)

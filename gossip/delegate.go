@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -19,7 +20,7 @@ type delegate struct{ *Cluster }
 
 var (
 	_ memberlist.Delegate         = delegate{}
-	_ memberlist.EventDelegate    = delegate{}
+	_ memberlist.EventDelegate    = &membership{}
 	_ memberlist.AliveDelegate    = delegate{}
 	_ memberlist.ConflictDelegate = delegate{}
 )
@@ -99,8 +100,31 @@ func readNode(n *memberlist.Node) (Member, netip.AddrPort, error) {
 	}, netip.AddrPortFrom(ip, n.Port), nil
 }
 
-func (c delegate) NotifyJoin(n *memberlist.Node)   { c.alive(n) }
-func (c delegate) NotifyUpdate(n *memberlist.Node) { c.alive(n) }
+// A membership passes on who joins and leaves one list, until that has ended. memberlist's timers outlive
+// its shutdown, and would take members from the next list.
+type membership struct {
+	delegate
+	mu    sync.Mutex
+	ended bool
+}
+
+func (m *membership) NotifyJoin(n *memberlist.Node)   { m.pass(m.alive, n) }
+func (m *membership) NotifyUpdate(n *memberlist.Node) { m.pass(m.alive, n) }
+func (m *membership) NotifyLeave(n *memberlist.Node)  { m.pass(m.gone, n) }
+
+func (m *membership) pass(note func(*memberlist.Node), n *memberlist.Node) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.ended {
+		note(n)
+	}
+}
+
+func (m *membership) end() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.ended = true
+}
 
 func (c delegate) alive(n *memberlist.Node) {
 	m, addr, err := readNode(n)
@@ -120,12 +144,17 @@ func (c delegate) alive(n *memberlist.Node) {
 	c.seek.forget(m.ID)
 }
 
-func (c delegate) NotifyLeave(n *memberlist.Node) {
+func (c delegate) gone(n *memberlist.Node) {
 	id, err := signature.ParseNodeID(n.Name)
 	if err != nil {
 		c.badMessage("member", err)
 		return
 	}
+	c.lose(id)
+}
+
+// lose drops a member, and looks for it unless it has said goodbye.
+func (c *Cluster) lose(id signature.NodeID) {
 	c.mu.Lock()
 	m, known := c.members[id]
 	said, left := c.leaving[id]
@@ -137,8 +166,8 @@ func (c delegate) NotifyLeave(n *memberlist.Node) {
 		c.box.member(id, Gone{ID: id, Name: m.Name})
 	}
 	c.mu.Unlock()
-	if known && !left {
-		c.seek.addUnreachable(id, m.addr)
+	if known && !left && !c.seek.addUnreachable(id, m.addr) {
+		c.log.Warn("too many lost members to look for", "peer", id)
 	}
 	c.seek.recheckSeeds()
 }

@@ -5,7 +5,7 @@
 // they are; a multicast datagram says where it may be worth to dial. Whatever
 // counts is settled afterwards over mutual TLS. File lists never travel here.
 //
-// A node is found by its seeds alone, by multicast alone, or by both. A head goes
+// A node is found by seeds, by multicast, or where it was last reached. A head goes
 // out three ways at once: as a broadcast that replaces the one before it, in the
 // state that two nodes exchange now and then, and as one multicast datagram.
 // Nodes pass on the heads they hear, so that two that cannot reach each other

@@ -100,20 +100,20 @@ func (s *seeker) hear(id signature.NodeID, addr netip.AddrPort) bool {
 	return true
 }
 
-// addUnreachable adds a member that stopped answering without a farewell.
-func (s *seeker) addUnreachable(id signature.NodeID, addr netip.AddrPort) {
+// addUnreachable adds a former member, and tells whether there was room.
+func (s *seeker) addUnreachable(id signature.NodeID, addr netip.AddrPort) bool {
 	key := "lost " + id.String()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.targets[key] == nil {
 		if s.unreachable >= maxUnreachable {
-			s.log.Warn("too many lost members to look for", "peer", id)
-			return
+			return false
 		}
 		s.unreachable++
 	}
 	s.targets[key] = &target{id: id, addrs: []netip.AddrPort{addr}, unreachable: true, next: clock.Now().Add(s.jitter(s.pace.retryMin))}
 	s.signal()
+	return true
 }
 
 // recheckSeeds schedules a check of all seeds, since one of them may no longer be a member.
@@ -125,6 +125,16 @@ func (s *seeker) recheckSeeds() {
 		if t.seed != "" && !t.busy && t.wait == 0 && soon.Before(t.next) {
 			t.next = soon
 		}
+	}
+	s.signal()
+}
+
+// retryAll ends every back-off.
+func (s *seeker) retryAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.targets {
+		t.next, t.wait = time.Time{}, 0
 	}
 	s.signal()
 }

@@ -62,8 +62,8 @@ type transport struct {
 
 var _ link = (*transport)(nil)
 
-// listen opens the sockets and starts to read them.
-func listen(cfg Config, allowed func(net.IP) error, refused *atomic.Uint64) (*transport, error) {
+// listen opens the sockets and starts to read them. It advertises own unless cfg has an address.
+func listen(cfg Config, own netip.Addr, allowed func(net.IP) error, refused *atomic.Uint64) (*transport, error) {
 	at, err := parseListen(cfg.Listen)
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func listen(cfg Config, allowed func(net.IP) error, refused *atomic.Uint64) (*tr
 	if at.Addr().IsValid() && !at.Addr().IsUnspecified() {
 		t.local = at.Addr()
 	}
-	if t.adv, err = t.advertise(cfg.Advertise, cfg.Seeds); err != nil {
+	if t.adv, err = t.advertise(cfg.Advertise, own); err != nil {
 		return nil, errors.Join(err, t.udp.Close(), t.tcp.Close())
 	}
 	t.ctx, t.stop = context.WithCancel(context.Background())
@@ -124,7 +124,7 @@ func (t *transport) bind(at netip.AddrPort) error {
 	return err
 }
 
-func (t *transport) advertise(want string, seeds []string) (netip.AddrPort, error) {
+func (t *transport) advertise(want string, own netip.Addr) (netip.AddrPort, error) {
 	port := uint16(t.tcp.Addr().(*net.TCPAddr).Port)
 	adv, err := parseAdvertise(want)
 	switch {
@@ -137,11 +137,7 @@ func (t *transport) advertise(want string, seeds []string) (netip.AddrPort, erro
 	case t.local.IsValid():
 		return netip.AddrPortFrom(t.local, port), nil
 	}
-	a, err := ownAddr(seeds)
-	if err != nil {
-		return adv, fmt.Errorf("find an address to advertise: %w", err)
-	}
-	return netip.AddrPortFrom(a, port), nil
+	return netip.AddrPortFrom(own, port), nil
 }
 
 func (t *transport) advertised() netip.AddrPort { return t.adv }

@@ -55,6 +55,7 @@ func (n *Node) RemoveNode(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	n.cluster.Forget(id)
 	n.hub.Forget(id, "")
 	n.hub.Drop(id, trust.ErrRemoved)
 	n.mu.Lock()

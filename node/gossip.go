@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"net"
+	"net/netip"
 	"strconv"
 
 	"github.com/clsync/clsync/gossip"
@@ -52,6 +53,7 @@ func (n *Node) followGossip(ctx context.Context, events <-chan gossip.Event) err
 			case gossip.Alive:
 				n.noteAlive(ev.Member.ID, true)
 				n.hub.Meet(ev.Member.ID, ev.Member.SessionAddr)
+				n.rememberAddress(ev.Member.ID)
 			case gossip.Found:
 				n.hub.Meet(ev.ID, ev.Addr)
 			case gossip.Gone:
@@ -67,6 +69,34 @@ func (n *Node) followGossip(ctx context.Context, events <-chan gossip.Event) err
 				n.noteStranger(ev)
 			}
 		}
+	}
+}
+
+// recallAddresses has gossip look for the known nodes where they were last reached.
+func (n *Node) recallAddresses() {
+	for _, known := range n.nodes.List() {
+		if known.Gossip.IsValid() && !known.Removed {
+			n.cluster.Remember(known.ID, known.Gossip)
+		}
+	}
+}
+
+// rememberAddress stores where a node gossips, once it is both connected and a member. The host is that of
+// its session, since the one that it advertises may be out of reach.
+func (n *Node) rememberAddress(id signature.NodeID) {
+	var at netip.AddrPort
+	n.mu.Lock()
+	if p := n.peers[id]; p != nil && p.connected {
+		at, _ = netip.ParseAddrPort(p.addr) // invalid on error
+	}
+	n.mu.Unlock()
+	at = netip.AddrPortFrom(at.Addr(), n.cluster.Port(id))
+	if !at.IsValid() || at.Port() == 0 {
+		return
+	}
+	n.cluster.Remember(id, at)
+	if err := n.nodes.SetGossip(clock.Now(), id, at); err != nil {
+		n.log.Warn("the address of a node is not kept", "peer", n.PeerName(id), "err", err)
 	}
 }
 

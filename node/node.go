@@ -107,6 +107,7 @@ func New(c *config.Config, log *slog.Logger, release string) (*Node, error) {
 	if n.cluster, err = gossip.New(n.gossipConfig(c, keys)); err != nil {
 		return nil, errors.Join(err, n.hub.Close())
 	}
+	n.recallAddresses()
 	return n, nil
 }
 

@@ -135,7 +135,7 @@ func warnings(c *config.Config) (ws []string) {
 		warn("there is no [[tree]]: nothing is replicated")
 	}
 	if len(c.Gossip.Seeds) == 0 && !c.Multicast.Enabled {
-		warn("no seeds and no multicast: this node finds nobody, though others may find it")
+		warn("no seeds and no multicast: this node finds only nodes that it has met, though others may find it")
 	}
 	for _, s := range c.Gossip.Seeds {
 		host, port, err := net.SplitHostPort(s)

@@ -109,6 +109,11 @@ func (nw *Network) Unplug(i int) error {
 	return nw.inside(nw.hub, "", "ip", "link", "set", nw.hosts[i].port, "down")
 }
 
+// IP runs commands of ip(8) on host i.
+func (nw *Network) IP(i int, commands ...string) error {
+	return nw.batch(nw.hosts[i].namespace, strings.Join(commands, "\n")+"\n")
+}
+
 // Do runs f in host i's network: sockets made in f belong there for good.
 func (nw *Network) Do(i int, f func() error) error {
 	errs := make(chan error, 1)

@@ -23,6 +23,9 @@ type Options struct {
 	NoSeeds   bool   // no seed addresses
 	Multicast bool
 
+	// Invited configures the nodes as the manual does: they listen on all addresses, and the first is the only seed.
+	Invited bool
+
 	// Race wants a daemon built with the race detector, where there is a C compiler: it
 	// takes three times the processor's time. CLSYNC_TEST_RACE=1 wants it for all.
 	Race bool
@@ -98,7 +101,11 @@ func (c *Cluster) config(n *Node) string {
 	line("key_file = %q", filepath.Join(n.Dir, "cluster.key"))
 	line("state_dir = %q", n.State())
 	line("run_dir = %q", n.runDir())
-	line("listen = \"%s:%d\"", n.Addr, sessionPort)
+	listen, others := n.Addr, c.Nodes
+	if c.options.Invited {
+		listen, others = "[::]", c.Nodes[:1]
+	}
+	line("listen = \"%s:%d\"", listen, sessionPort)
 	if c.options.Jail != "" {
 		line("jail = %q", c.options.Jail)
 	}
@@ -107,10 +114,10 @@ func (c *Cluster) config(n *Node) string {
 		line("observer = true")
 	}
 
-	line("\n[gossip]\nlisten = \"%s:%d\"\nfast = true", n.Addr, gossipPort)
+	line("\n[gossip]\nlisten = \"%s:%d\"\nfast = true", listen, gossipPort)
 	if !c.options.NoSeeds {
 		var seeds []string
-		for _, o := range c.Nodes {
+		for _, o := range others {
 			if o != n {
 				seeds = append(seeds, fmt.Sprintf("\"%s:%d\"", o.Addr, gossipPort))
 			}

@@ -18,9 +18,10 @@ type Status struct {
 	Problems []string `json:"problems"`
 	Notices  []string `json:"notices"`
 	Node     struct {
-		ID   string `json:"id"`
-		Name string `json:"name"`
-		Jail string `json:"jail"`
+		ID     string `json:"id"`
+		Name   string `json:"name"`
+		Jail   string `json:"jail"`
+		Gossip string `json:"gossip"`
 	} `json:"node"`
 	Peers   []Peer `json:"peers"`
 	Refused []struct {
@@ -60,6 +61,7 @@ type Tree struct {
 // A Peer is another node.
 type Peer struct {
 	Name      string    `json:"name"`
+	Addr      string    `json:"addr"`
 	Connected bool      `json:"connected"`
 	Since     time.Time `json:"since"`
 	Version   string    `json:"version"`

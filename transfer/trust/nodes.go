@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,6 +43,7 @@ type Node struct {
 	ID        signature.NodeID
 	FirstSeen time.Time
 	LastSeen  time.Time
+	Gossip    netip.AddrPort // where it was last reached; invalid if unknown
 	Removed   bool
 }
 
@@ -57,11 +59,12 @@ type Nodes struct {
 }
 
 type nodeLine struct {
-	Name      string    `json:"name"`
-	ID        string    `json:"id"`
-	FirstSeen time.Time `json:"first_seen"`
-	LastSeen  time.Time `json:"last_seen"`
-	Removed   bool      `json:"removed,omitempty"`
+	Name      string         `json:"name"`
+	ID        string         `json:"id"`
+	FirstSeen time.Time      `json:"first_seen"`
+	LastSeen  time.Time      `json:"last_seen"`
+	Gossip    netip.AddrPort `json:"gossip,omitzero"`
+	Removed   bool           `json:"removed,omitempty"`
 }
 
 type nodeFile struct {
@@ -101,7 +104,7 @@ func OpenNodes(path string) (*Nodes, error) {
 		if err != nil {
 			return nil, damaged(err)
 		}
-		n.put(&Node{Name: l.Name, ID: id, FirstSeen: l.FirstSeen, LastSeen: l.LastSeen, Removed: l.Removed})
+		n.put(&Node{Name: l.Name, ID: id, FirstSeen: l.FirstSeen, LastSeen: l.LastSeen, Gossip: l.Gossip, Removed: l.Removed})
 	}
 	return n, nil
 }
@@ -234,6 +237,18 @@ func (n *Nodes) Seen(now time.Time, ids ...signature.NodeID) error {
 	return n.write(now)
 }
 
+// SetGossip notes where a node gossips. If that cannot be written now, the next write has it.
+func (n *Nodes) SetGossip(now time.Time, id signature.NodeID, addr netip.AddrPort) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	known := n.byID[id]
+	if known == nil || known.Gossip == addr {
+		return nil
+	}
+	known.Gossip = addr
+	return n.write(now)
+}
+
 // List returns all entries, by name.
 func (n *Nodes) List() []Node {
 	n.mu.Lock()
@@ -260,7 +275,7 @@ func (n *Nodes) write(now time.Time) error {
 	for _, node := range n.list() {
 		file.Nodes = append(file.Nodes, nodeLine{
 			Name: node.Name, ID: node.ID.String(),
-			FirstSeen: node.FirstSeen.UTC(), LastSeen: node.LastSeen.UTC(), Removed: node.Removed,
+			FirstSeen: node.FirstSeen.UTC(), LastSeen: node.LastSeen.UTC(), Gossip: node.Gossip, Removed: node.Removed,
 		})
 	}
 	text, err := json.MarshalIndent(file, "", "  ")

@@ -3,6 +3,7 @@ package trust
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/clsync/clsync/signature"
 )
@@ -34,7 +36,7 @@ func TestNodesStory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(n.List(), again.List()); diff != "" {
+		if diff := cmp.Diff(n.List(), again.List(), cmpopts.EquateComparable(netip.AddrPort{})); diff != "" {
 			t.Errorf("what the file says differs: %s", diff)
 		}
 		n = again
@@ -42,6 +44,12 @@ func TestNodesStory(t *testing.T) {
 
 	is("new", n.Admit(t0, "alpha", one), nil)
 	reopen()
+	at := netip.MustParseAddrPort("[2001:db8::1]:7371")
+	is("address", n.SetGossip(t0, one, at), nil)
+	reopen()
+	if known, _ := n.Get(one); known.Gossip != at {
+		t.Errorf("gossips at %v", known.Gossip)
+	}
 	is("again", n.Admit(t0.Add(time.Minute), "alpha", one), nil)
 	is("second key", n.Admit(t0, "alpha", two), ErrOtherKey)
 	is("second name", n.Admit(t0, "beta", one), ErrOtherName)
