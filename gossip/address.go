@@ -17,18 +17,18 @@ import (
 // DNS may not work yet after a boot.
 const askRoutes = 2 * time.Second
 
-// awaitAddress is how often a machine without a network looks whether that has come.
-const awaitAddress = time.Second
+// awaitAddress is how often a machine without a network looks whether that has come. Whoever joins before that learns a useless address.
+const awaitAddress = 200 * time.Millisecond
 
 // awaitMove returns when ctx ends, or with a better address than c.own. The network may come up after
 // clsync, as with DHCP or a VPN. The choice is made anew only if what it depends on has changed, since
 // it asks DNS, and the kernel may vary the source address where it has several routes.
 func (c *Cluster) awaitMove(ctx context.Context) netip.Addr {
 	var last string
-	var outer, again bool
+	var networked, again bool
 	for {
-		wait := min(awaitAddress, c.pace.rescan)
-		if outer {
+		wait := awaitAddress
+		if networked {
 			wait = clock.OnBeat(c.pace.rescan)
 		}
 		select {
@@ -48,19 +48,19 @@ func (c *Cluster) awaitMove(ctx context.Context) netip.Addr {
 		if now == last && !again {
 			continue
 		}
-		own, isOuter, err := c.ownAddr(ctx, seeds)
+		own, hasNetwork, err := c.ownAddr(ctx, seeds)
 		if err != nil {
 			continue
 		}
 		if own != c.own {
 			return own
 		}
-		last, outer, again = now, isOuter, now != last // the routes of a new address may follow it
+		last, networked, again = now, hasNetwork, now != last // the routes of a new address may follow it
 	}
 }
 
-// ownAddr finds the address by which others are most likely to reach this machine, and tells whether that is an outer one.
-func (c *Cluster) ownAddr(ctx context.Context, seeds []string) (own netip.Addr, outer bool, err error) {
+// ownAddr finds the address by which others are most likely to reach this machine, and tells whether the machine has a network.
+func (c *Cluster) ownAddr(ctx context.Context, seeds []string) (own netip.Addr, networked bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askRoutes)
 	defer cancel()
 	links, err := ownLinks()
@@ -69,7 +69,7 @@ func (c *Cluster) ownAddr(ctx context.Context, seeds []string) (own netip.Addr, 
 	}
 	var toSeeds, toPeers []netip.Addr
 	for _, peer := range c.peerAddrs() {
-		if a := sourceTo(ctx, peer.String()); isOuter(links, a) && a != peer.Addr() {
+		if a := sourceTo(ctx, peer.String()); a.IsGlobalUnicast() && a != peer.Addr() {
 			toPeers = append(toPeers, a)
 		}
 	}
@@ -82,7 +82,7 @@ func (c *Cluster) ownAddr(ctx context.Context, seeds []string) (own netip.Addr, 
 		}
 	}
 	own = choose(c.own, toSeeds, toPeers, links)
-	return own, isOuter(links, own), nil
+	return own, len(toSeeds)+len(toPeers) > 0 || isOuter(links, own), nil
 }
 
 // choose returns an address from which this machine reaches a seed, or else a peer, or else the likeliest

@@ -51,6 +51,8 @@ func TestChooseAddress(t *testing.T) {
 		"any seed keeps an address":      {current: private, want: private, toSeeds: parseAddrs(public, private), links: both},
 		"a VPN now leads to the seed":    {current: public, want: private, toSeeds: parseAddrs(private), links: both},
 		"peers count without a seed":     {current: private, want: public, toPeers: parseAddrs(public), links: both},
+		"a bridge leads to the peer":     {current: private, want: "10.0.3.1", toPeers: parseAddrs("10.0.3.1"), links: both},
+		"and a link to another":          {current: "10.0.3.1", want: private, toPeers: parseAddrs("10.0.3.1", private), links: both},
 		"the likeliest of ways to peers": {want: private, toPeers: parseAddrs(public, private), links: both},
 	} {
 		current, _ := netip.ParseAddr(tc.current) // invalid if empty
