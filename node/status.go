@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/rsync"
+	"github.com/clsync/clsync/transfer/session"
 )
 
 // jailed says for people whether rsync is jailed.
@@ -47,7 +49,7 @@ func (n *Node) Status(ctx context.Context) (control.Status, error) {
 			peer.Apart = p.incompatible.Error()
 		}
 		if at, err := n.hub.DataConnError(id); err != nil {
-			peer.SendError, peer.SendAddr = err.Error(), at
+			peer.SendError, peer.SendAddr, peer.Stalls = err.Error(), at, errors.Is(err, session.ErrStalled)
 		}
 		if since := p.notPushing; !since.IsZero() {
 			peer.NoContentSince = &since
@@ -107,7 +109,7 @@ func (n *Node) unreached(s *control.Status) {
 			at = len(s.Peers) - 1
 		}
 		p := &s.Peers[at]
-		p.Heard, p.Addr, p.LastError = true, addr, err.Error()
+		p.Heard, p.Addr, p.LastError, p.Stalls = true, addr, err.Error(), errors.Is(err, session.ErrStalled)
 	}
 }
 

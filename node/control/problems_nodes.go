@@ -62,8 +62,10 @@ func (s *Status) nodeProblems(now time.Time) {
 		case p.Connected && p.Apart != "":
 			s.problem("Node %s is connected, and no tree is replicated with it: %s", Escape(p.Name), p.Apart)
 		case p.Connected:
-			s.Problems = append(s.Problems, p.oneWay(now, s.Node.Listen)...)
+			s.Problems = append(s.Problems, p.withoutContents(now, s.Node.Listen)...)
 		case !settled || now.Sub(p.Since) < problemAfter || reported[p.ID] || reported[p.Name]:
+		case p.Stalls:
+			s.problem("Node %s is heard by gossip, and not connected%s: %s accepts a connection, and then does not answer. %s", Escape(p.Name), lasting(now, p.Since), p.Addr, stallAdvice)
 		case p.Heard:
 			s.problem("Node %s is heard by gossip, but its %s cannot be reached by TCP%s%s. Open that port on the way from here to there",
 				Escape(p.Name), or(p.Addr, "address"), lasting(now, p.Since), because(p.LastError))
@@ -236,24 +238,32 @@ func hostOf(addr string) string {
 	return addr
 }
 
-// oneWay reports a firewall that is open in one direction only. The peer is connected, but contents
-// cannot be sent or received, because one of the two nodes is too old to work around it.
-func (p Peer) oneWay(now time.Time, listen string) (ps []string) {
-	if !p.Connected {
-		return nil
+// stallAdvice is for an address that accepts connections and then does not answer.
+const stallAdvice = "Large packets may get lost on the way, as in a tunnel or with jumbo frames. Lower the MTU on both nodes, or raise it between them"
+
+// withoutContents reports a peer that is connected, although contents cannot be sent or received.
+func (p Peer) withoutContents(now time.Time, listen string) (ps []string) {
+	name, upgrade := Escape(p.Name), ""
+	if p.About == nil { // the first release cannot work around a firewall that is open in one direction only
+		upgrade = ", or upgrade clsync there: then one way is enough"
 	}
-	name := Escape(p.Name)
-	if p.SendError != "" {
-		ps = append(ps, fmt.Sprintf("Node %s is connected, and gets no contents from here: TCP %s cannot be reached (%s). Open that port there for this node, or upgrade clsync there: then one way is enough",
-			name, p.SendAddr, Escape(p.SendError)))
+	switch {
+	case p.Stalls:
+		ps = append(ps, fmt.Sprintf("Node %s is connected, and gets no contents from here: %s accepts a connection, and then does not answer. %s", name, p.SendAddr, stallAdvice))
+	case p.SendError != "":
+		ps = append(ps, fmt.Sprintf("Node %s is connected, and gets no contents from here: TCP %s cannot be reached (%s). Open that port there for this node%s",
+			name, p.SendAddr, Escape(p.SendError), upgrade))
 	}
 	if p.NoContentSince != nil && now.Sub(*p.NoContentSince) >= problemAfter {
-		_, port, err := net.SplitHostPort(listen)
-		if err != nil {
-			port = listen
+		advice := "For advice, run there: clsync status"
+		if upgrade != "" { // and it does not report that
+			_, port, err := net.SplitHostPort(listen)
+			if err != nil {
+				port = listen
+			}
+			advice = "If it cannot reach this node: open TCP port " + port + " here for it" + upgrade
 		}
-		ps = append(ps, fmt.Sprintf("Node %s is connected, and has sent no contents%s though this node asks for them. If it cannot reach this node: open TCP port %s here for it, or upgrade clsync there: then one way is enough",
-			name, lasting(now, *p.NoContentSince), port))
+		ps = append(ps, fmt.Sprintf("Node %s is connected, and has sent no contents%s though this node asks for them. %s", name, lasting(now, *p.NoContentSince), advice))
 	}
 	return ps
 }

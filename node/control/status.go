@@ -83,6 +83,8 @@ type Peer struct {
 	SendError      string     `json:"shut,omitempty"`      // why no content can be sent to it, though it is connected
 	SendAddr       string     `json:"shut_addr,omitempty"` // the address that could not be reached
 	NoContentSince *time.Time `json:"silent,omitempty"`    // since when it has not sent the contents asked for
+
+	Stalls bool `json:"-"` // the last dial got through, and then no answer
 }
 
 // A Seed is an address where this node looks for others.

@@ -114,3 +114,18 @@ func TestLineNobodyAskedFor(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A listener that never accepts completes TCP's handshake, as a path does that loses large packets.
+func TestStalledDialIsToldFromAClosedPort(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	a := newHost(t, nodeIdentity(t, "alpha", clusterKey(t)), func(c *Config) { c.HandshakeTimeout = time.Second })
+	for addr, stalls := range map[string]bool{l.Addr().String(): true, silent(t).String(): false} {
+		if _, err := a.dial(addr); err == nil || errors.Is(err, ErrStalled) != stalls {
+			t.Errorf("%v; stalls: %v", err, stalls)
+		}
+	}
+}

@@ -149,6 +149,9 @@ func (h *Hub) dial(addr string) (Peer, error) {
 	return p, err
 }
 
+// ErrStalled is what a dial meets where large packets get lost: TCP connects by small ones, and TLS begins with a large one.
+var ErrStalled = errors.New("it accepts the connection, and then does not answer")
+
 // connect dials and does the TLS handshake. If within is not zero, it bounds the TCP connect.
 func (h *Hub) connect(ctx context.Context, addr string, expect signature.NodeID, within time.Duration) (*tls.Conn, *conn, Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.HandshakeTimeout)
@@ -166,6 +169,9 @@ func (h *Hub) connect(ctx context.Context, addr string, expect signature.NodeID,
 	}
 	if err != nil {
 		_ = raw.Close()
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = ErrStalled
+		}
 		return nil, nil, p, fmt.Errorf("meet %s: %w", addr, explain(err))
 	}
 	return c, wire, p, nil
