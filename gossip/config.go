@@ -28,20 +28,21 @@ var ErrConfig = errors.New("gossip configuration")
 
 // Config says who this node is and where it looks for others.
 type Config struct {
-	ID          signature.NodeID
-	Name        string // for people; at most MaxName bytes
-	Cluster     string // nodes of another cluster are not heard
-	SessionPort int    // the TLS port others should dial, on the address of Listen
-	Listen      string // address:port for memberlist, UDP and TCP; an empty address is all of them
-	Advertise   string // address or address:port others reach Listen at, where it cannot be guessed
-	Seeds       []string
-	Keys        [][]byte // gossip keys; the first encrypts, all are accepted
-	BeaconKeys  [][]byte // the first signs datagrams, all are accepted
-	CIDRs       []string // where members may be; empty is everywhere
-	Multicast   MulticastConfig
-	Timing      Timing
-	Version     string // of the program; shown by Members
-	Logger      *slog.Logger
+	ID            signature.NodeID
+	Name          string // for people; at most MaxName bytes
+	Cluster       string // nodes of another cluster are not heard
+	SessionPort   int    // the TLS port others should dial, on the address of Listen
+	ForwardedPort int    // the port that leads to SessionPort at Advertise; 0: the same
+	Listen        string // address:port for memberlist, UDP and TCP; an empty address is all of them
+	Advertise     string // address or address:port others reach Listen at, where it cannot be guessed
+	Seeds         []string
+	Keys          [][]byte // gossip keys; the first encrypts, all are accepted
+	BeaconKeys    [][]byte // the first signs datagrams, all are accepted
+	CIDRs         []string // where members may be; empty is everywhere
+	Multicast     MulticastConfig
+	Timing        Timing
+	Version       string // of the program; shown by Members
+	Logger        *slog.Logger
 }
 
 // MulticastConfig says where beacons are sent and heard.
@@ -142,6 +143,8 @@ func (c Config) Validate() error {
 		return bad("version of %d bytes", len(c.Version))
 	case c.SessionPort < 1 || c.SessionPort > 65535:
 		return bad("session port %d", c.SessionPort)
+	case c.ForwardedPort < 0 || c.ForwardedPort > 65535:
+		return bad("forwarded port %d", c.ForwardedPort)
 	case c.Timing > Fast:
 		return bad("timing %d", c.Timing)
 	}

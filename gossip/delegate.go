@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -26,7 +27,7 @@ var (
 )
 
 func (c delegate) NodeMeta(int) []byte {
-	return meta{id: c.cfg.ID, port: uint16(c.cfg.SessionPort), name: c.cfg.Name, version: c.cfg.Version}.encode()
+	return meta{id: c.cfg.ID, port: uint16(cmp.Or(c.cfg.ForwardedPort, c.cfg.SessionPort)), name: c.cfg.Name, version: c.cfg.Version}.encode()
 }
 
 func (c delegate) NotifyMsg(b []byte) {

@@ -52,3 +52,16 @@ func TestEndedListTakesNoMember(t *testing.T) {
 		t.Errorf("members: %v", c.Members())
 	}
 }
+
+func TestForwardedPortIsAdvertised(t *testing.T) {
+	cfg := config(1)
+	cfg.ForwardedPort = 17370
+	a := start(t, cfg)
+	cfg = config(2)
+	cfg.Seeds = seeds(a)
+	b := start(t, cfg)
+	b.until("it has found the other", b.members(1))
+	if at := b.Members()[0].SessionAddr; at != "127.0.0.2:17370" {
+		t.Errorf("is to be dialled at %s", at)
+	}
+}

@@ -18,7 +18,7 @@ import (
 func (n *Node) gossipConfig(c *config.Config, keys trust.Keys) gossip.Config {
 	g := gossip.Config{
 		ID: n.id, Name: c.Name, Cluster: c.Cluster, SessionPort: port(n.hub.Addr()),
-		Listen: c.Gossip.Listen, Advertise: host(c.Advertise), Seeds: c.Gossip.Seeds,
+		Listen: c.Gossip.Listen, Advertise: host(c.Advertise), ForwardedPort: forwardedPort(c), Seeds: c.Gossip.Seeds,
 		Keys: keys.Gossip(c.Cluster), BeaconKeys: keys.Beacon(c.Cluster), Version: n.release, Logger: n.log,
 		Multicast: gossip.MulticastConfig{Off: !c.Multicast.Enabled, Group: c.Multicast.Group, Interfaces: c.Multicast.Interfaces},
 	}
@@ -29,6 +29,16 @@ func (n *Node) gossipConfig(c *config.Config, keys trust.Keys) gossip.Config {
 		g.Timing = gossip.Fast
 	}
 	return g
+}
+
+// forwardedPort returns the port of the option advertise, or 0. The first release ignored it, so a configuration may have that of gossip there.
+func forwardedPort(c *config.Config) int {
+	_, port, _ := net.SplitHostPort(c.Advertise) // both were checked when they were loaded
+	if _, gossips, _ := net.SplitHostPort(c.Gossip.Listen); port == gossips {
+		return 0
+	}
+	n, _ := strconv.Atoi(port)
+	return n
 }
 
 // Meet makes another node of this process the seed of this one, as soon as it listens. So both can leave

@@ -37,7 +37,7 @@ var nodeOptions = []option[Config]{
 		at: func(c *Config) any { return &c.RunDir }, check: func(c *Config) error { return checkRunDir(c) }},
 	{key: "listen", def: `"[::]:7370"`, doc: "Where peers reach this node (TCP).",
 		at: func(c *Config) any { return &c.Listen }, check: func(c *Config) error { return checkListen(c.Listen) }},
-	{key: "advertise", show: `"192.0.2.1:7370"`, doc: "What peers are told to dial: an address with its port. Default: found out.",
+	{key: "advertise", show: `"192.0.2.1:7370"`, doc: "What peers are told to dial: an address with its port, which may be forwarded to that of listen. The port of gossip must be forwarded unchanged. Default: found out.",
 		at: func(c *Config) any { return &c.Advertise }, check: func(c *Config) error { return checkAdvertise(c.Advertise) }},
 	{key: "rsync", def: `"rsync"`, doc: "The rsync program, version 3.2 or later; without a jail 3.5.0 or later. A node without trees needs none.",
 		at: func(c *Config) any { return &c.Rsync }, check: func(c *Config) error { return checkProgram(c.Rsync) }},

@@ -1,0 +1,15 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/clsync/clsync/node/config"
+)
+
+func TestForwardedPort(t *testing.T) {
+	for advertise, want := range map[string]int{"": 0, "192.0.2.1:17370": 17370, "[2001:db8::1]:7370": 7370, "192.0.2.1:7371": 0} {
+		if got := forwardedPort(&config.Config{Advertise: advertise, Gossip: config.Gossip{Listen: ":7371"}}); got != want {
+			t.Errorf("%q: %d, want %d", advertise, got, want)
+		}
+	}
+}
