@@ -63,7 +63,7 @@ func (s systemd) hear(line string) (before []string) {
 	}
 }
 
-func start(t *testing.T, dir, cluster string, env ...string) *exec.Cmd {
+func nodeProcess(t *testing.T, dir, cluster string) *exec.Cmd {
 	t.Helper()
 	file := filepath.Join(dir, "c.toml")
 	if err := os.WriteFile(file, fmt.Appendf(nil, "name = \"a\"\ncluster = %q\nrun_dir = %q\nkey_file = %q\n", cluster, dir, dir+"/key"), 0o644); err != nil {
@@ -71,6 +71,12 @@ func start(t *testing.T, dir, cluster string, env ...string) *exec.Cmd {
 	}
 	cmd := exec.Command("clsync", "node", "-c", file)
 	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+dir+"/notify", "WATCHDOG_USEC=150000")
+	return cmd
+}
+
+func start(t *testing.T, dir, cluster string, env ...string) *exec.Cmd {
+	t.Helper()
+	cmd := nodeProcess(t, dir, cluster)
 	cmd.Env = append(cmd.Env, env...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
@@ -156,6 +162,24 @@ func TestWatchdogStarves(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := cmd.Wait(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestDaemonOutlivesItsLogReader(t *testing.T) {
+	s, dir := newSystemd(t)
+	newKey(t, dir)
+	cmd := nodeProcess(t, dir, "well")
+	log, err := cmd.StderrPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(log.Close(), cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = cmd.Process.Kill() }() // it has ended unless the test fails
+	s.hear("STATUS=running")
+	if err := errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()); err != nil {
 		t.Error(err)
 	}
 }

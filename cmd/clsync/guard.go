@@ -29,7 +29,7 @@ func guardCommand(a *app) *cobra.Command {
 			}
 			ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGTERM, os.Interrupt)
 			defer stop()
-			guard.New(conf.RunDir, newLog(os.Stderr, conf.LogFormat, conf.LogLevel, toJournal(os.Stderr))).Run(ctx)
+			guard.New(conf.RunDir, stderrLog(conf.LogFormat, conf.LogLevel)).Run(ctx)
 			return nil
 		},
 	}

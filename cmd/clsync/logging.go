@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"os/signal"
 	"sync"
 	"unicode/utf8"
 
@@ -16,7 +17,14 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// newLog makes the daemon's log. For the journal, which has its own clock, lines
+// stderrLog makes the log of a program that must outlive the log's reader. Go would end it by SIGPIPE, which
+// systemd takes for a clean exit. The signal is caught, since hooks would inherit that it is ignored.
+func stderrLog(format string, level slog.Leveler) *slog.Logger {
+	signal.Notify(make(chan os.Signal, 1), unix.SIGPIPE)
+	return newLog(newLogQueue(os.Stderr), format, level, toJournal(os.Stderr))
+}
+
+// newLog makes a log. For the journal, which has its own clock, lines
 // carry no time, and begin with their priority as sd-daemon(3) has it.
 func newLog(w io.Writer, format string, level slog.Leveler, journal bool) *slog.Logger {
 	h := &logHandler{out: &logOutput{w: w, journal: journal}}
@@ -34,6 +42,7 @@ func newLog(w io.Writer, format string, level slog.Leveler, journal bool) *slog.
 	} else {
 		h.inner = slog.NewTextHandler(&h.out.buf, o)
 	}
+	h.out.plain = h.inner
 	return slog.New(h)
 }
 
@@ -61,6 +70,8 @@ type logOutput struct {
 	buf     bytes.Buffer
 	w       io.Writer
 	journal bool
+	plain   slog.Handler // without the attributes of any part
+	lost    int          // lines that w has refused since it last took one
 }
 
 type logHandler struct {
@@ -74,14 +85,30 @@ func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
 	h.out.mu.Lock()
 	defer h.out.mu.Unlock()
 	h.out.buf.Reset()
-	if h.out.journal {
-		fmt.Fprintf(&h.out.buf, "<%d>", priority(r.Level))
+	if h.out.lost > 0 {
+		gap := slog.NewRecord(r.Time, slog.LevelWarn, "lines are missing here, since the log was not read", 0)
+		gap.Add("lines", h.out.lost)
+		if err := h.out.format(ctx, h.out.plain, gap); err != nil {
+			return err
+		}
 	}
-	if err := h.inner.Handle(ctx, r); err != nil {
+	if err := h.out.format(ctx, h.inner, r); err != nil {
 		return err
 	}
-	_, err := h.out.w.Write(h.out.buf.Bytes())
-	return err
+	if _, err := h.out.w.Write(h.out.buf.Bytes()); err != nil {
+		h.out.lost++
+		return err
+	}
+	h.out.lost = 0
+	return nil
+}
+
+// format appends a line to buf.
+func (o *logOutput) format(ctx context.Context, by slog.Handler, r slog.Record) error {
+	if o.journal {
+		fmt.Fprintf(&o.buf, "<%d>", priority(r.Level))
+	}
+	return by.Handle(ctx, r)
 }
 
 func (h *logHandler) WithAttrs(as []slog.Attr) slog.Handler {

@@ -68,7 +68,7 @@ type daemon struct {
 func newDaemon(c *config.Config) *daemon {
 	level := new(slog.LevelVar)
 	level.Set(c.LogLevel)
-	return &daemon{config: c, level: level, log: newLog(os.Stderr, c.LogFormat, level, toJournal(os.Stderr))}
+	return &daemon{config: c, level: level, log: stderrLog(c.LogFormat, level)}
 }
 
 func (d *daemon) run(start starter) error {

@@ -47,7 +47,7 @@ var nodeOptions = []option[Config]{
 		}},
 	{key: "metrics", show: `"127.0.0.1:7379"`, doc: "Serve Prometheus metrics on this loopback address too. Default: on the control socket only.",
 		at: func(c *Config) any { return &c.Metrics }, check: func(c *Config) error { return checkLoopback(c.Metrics) }},
-	{key: "log_format", def: `"text"`, doc: `"text" or "json", on standard error.`,
+	{key: "log_format", def: `"text"`, doc: `"text" or "json", on standard error. If that is not read, 4096 lines wait and further ones are dropped.`,
 		at: func(c *Config) any { return &c.LogFormat }, check: func(c *Config) error { return oneOf(&c.LogFormat, "text", "json") }},
 	{key: "log_level", def: `"info"`, live: true, doc: `"debug", "info", "warn" or "error".`,
 		at: func(c *Config) any { return &c.LogLevel }},
