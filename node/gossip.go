@@ -18,7 +18,7 @@ import (
 func (n *Node) gossipConfig(c *config.Config, keys trust.Keys) gossip.Config {
 	g := gossip.Config{
 		ID: n.id, Name: c.Name, Cluster: c.Cluster, SessionPort: port(n.hub.Addr()),
-		Listen: c.Gossip.Listen, Advertise: host(c.Advertise), ForwardedPort: forwardedPort(c), Seeds: c.Gossip.Seeds,
+		Listen: c.Gossip.Listen, Advertise: advertisedHost(c), ForwardedPort: forwardedPort(c), Seeds: c.Gossip.Seeds,
 		Keys: keys.Gossip(c.Cluster), BeaconKeys: keys.Beacon(c.Cluster), Version: n.release, Logger: n.log,
 		Multicast: gossip.MulticastConfig{Off: !c.Multicast.Enabled, Group: c.Multicast.Group, Interfaces: c.Multicast.Interfaces},
 	}
@@ -29,6 +29,14 @@ func (n *Node) gossipConfig(c *config.Config, keys trust.Keys) gossip.Config {
 		g.Timing = gossip.Fast
 	}
 	return g
+}
+
+// advertisedHost returns the host that peers are told, for sessions and gossip alike. Empty leaves it to gossip.
+func advertisedHost(c *config.Config) string {
+	if c.Advertise == "" && config.BoundTo(c.Gossip.Listen) == "" {
+		return config.BoundTo(c.Listen)
+	}
+	return host(c.Advertise)
 }
 
 // forwardedPort returns the port of the option advertise, or 0. The first release ignored it, so a configuration may have that of gossip there.

@@ -13,3 +13,16 @@ func TestForwardedPort(t *testing.T) {
 		}
 	}
 }
+
+func TestAdvertisedHost(t *testing.T) {
+	for _, tc := range []struct{ advertise, listen, gossip, want string }{
+		{"", "[::]:7370", ":7371", ""},
+		{"", "192.0.2.1:7370", "0.0.0.0:7371", "192.0.2.1"},
+		{"", "192.0.2.1:7370", "192.0.2.2:7371", ""},
+		{"203.0.113.5:7370", "192.0.2.1:7370", ":7371", "203.0.113.5"},
+	} {
+		if got := advertisedHost(&config.Config{Advertise: tc.advertise, Listen: tc.listen, Gossip: config.Gossip{Listen: tc.gossip}}); got != tc.want {
+			t.Errorf("%+v: %q", tc, got)
+		}
+	}
+}

@@ -137,6 +137,9 @@ func warnings(c *config.Config) (ws []string) {
 	if len(c.Gossip.Seeds) == 0 && !c.Multicast.Enabled {
 		warn("no seeds and no multicast: this node finds only nodes that it has met, though others may find it")
 	}
+	if sessions, gossip := config.BoundTo(c.Listen), config.BoundTo(c.Gossip.Listen); sessions != "" && gossip != "" && sessions != gossip {
+		warn("listen has %s and gossip.listen has %s, but peers are told one address for both: use the same", sessions, gossip)
+	}
 	for _, s := range c.Gossip.Seeds {
 		host, port, err := net.SplitHostPort(s)
 		if err != nil {

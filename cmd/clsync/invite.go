@@ -60,8 +60,8 @@ func inviteCommand(a *app) *cobra.Command {
 
 // ownSeed is where the invited machine reaches this node's gossip.
 func ownSeed(c *config.Config, sshConnection, hostname string) string {
-	host, port, _ := net.SplitHostPort(c.Gossip.Listen) // checked when it was loaded
-	if addr, _ := netip.ParseAddr(host); host != "" && !addr.IsUnspecified() {
+	_, port, _ := net.SplitHostPort(c.Gossip.Listen) // checked when it was loaded
+	if config.BoundTo(c.Gossip.Listen) != "" {
 		return c.Gossip.Listen // gossip listens on this address only
 	}
 	if ssh := strings.Fields(sshConnection); len(ssh) == 4 { // client, port, server, port

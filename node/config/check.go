@@ -334,3 +334,12 @@ func within(path, dir string) bool {
 	}
 	return path == dir || dir == "/" || strings.HasPrefix(path, dir+"/")
 }
+
+// BoundTo returns the address of a listen option that was checked, or "" if it stands for all.
+func BoundTo(listen string) string {
+	host, _, _ := net.SplitHostPort(listen)
+	if addr, err := netip.ParseAddr(host); err != nil || addr.IsUnspecified() {
+		return ""
+	}
+	return host
+}
