@@ -40,15 +40,15 @@ func (c *Cluster) awaitMove(ctx context.Context) netip.Addr {
 		if err != nil {
 			continue
 		}
-		var seeds, hosts []string
+		var hosts []string
 		for _, s := range c.Seeds() {
-			seeds, hosts = append(seeds, s.Addr), append(hosts, s.Hosts...)
+			hosts = append(hosts, s.Hosts...)
 		}
 		now := fmt.Sprint(addrs, hosts, c.peerAddrs())
 		if now == last && !again {
 			continue
 		}
-		own, hasNetwork, err := c.ownAddr(ctx, seeds)
+		own, hasNetwork, err := c.ownAddr(ctx)
 		if err != nil {
 			continue
 		}
@@ -60,45 +60,39 @@ func (c *Cluster) awaitMove(ctx context.Context) netip.Addr {
 }
 
 // ownAddr finds the address by which others are most likely to reach this machine, and tells whether the machine has a network.
-func (c *Cluster) ownAddr(ctx context.Context, seeds []string) (own netip.Addr, networked bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askRoutes)
+// The way to the first seed counts; without one, choose decides.
+func (c *Cluster) ownAddr(ctx context.Context) (own netip.Addr, networked bool, err error) {
+	c.mu.Lock()
+	seeds := c.seeds
+	c.mu.Unlock()
+	asking, cancel := context.WithTimeout(ctx, askRoutes)
 	defer cancel()
-	links, err := ownLinks()
-	if err != nil {
-		return own, false, err
+	for _, seed := range seeds {
+		if a := sourceTo(asking, seed); a.IsValid() && !a.IsLoopback() {
+			return a, true, nil
+		}
 	}
-	var toSeeds, toPeers []netip.Addr
+	var toPeers []netip.Addr
 	for _, peer := range c.peerAddrs() {
 		if a := sourceTo(ctx, peer.String()); a.IsGlobalUnicast() && a != peer.Addr() {
 			toPeers = append(toPeers, a)
 		}
 	}
-	for _, seed := range seeds {
-		if a := sourceTo(ctx, seed); a.IsValid() && !a.IsLoopback() {
-			toSeeds = append(toSeeds, a)
-			if !c.own.IsValid() || a == c.own {
-				break // the others would not change the choice
-			}
-		}
-	}
-	own = choose(c.own, toSeeds, toPeers, links)
-	return own, len(toSeeds)+len(toPeers) > 0 || isOuter(links, own), nil
+	links, err := ownLinks()
+	own = choose(c.own, toPeers, links)
+	return own, len(toPeers) > 0 || isOuter(links, own), err
 }
 
-// choose returns an address from which this machine reaches a seed, or else a peer, or else the likeliest
-// that it has. The current one stays if it is as good.
-func choose(current netip.Addr, toSeeds, toPeers []netip.Addr, links []ownLink) netip.Addr {
-	sources := toSeeds
-	if len(sources) == 0 {
-		sources = toPeers
-		if best := likeliest(links); !current.IsValid() || !isOuter(links, current) && isOuter(links, best) {
-			current = best
-		}
+// choose returns an address from which this machine reaches a peer, or else the likeliest that it has.
+// The current one stays if it is as good.
+func choose(current netip.Addr, toPeers []netip.Addr, links []ownLink) netip.Addr {
+	if best := likeliest(links); !current.IsValid() || !isOuter(links, current) && isOuter(links, best) {
+		current = best
 	}
-	if len(sources) == 0 || slices.Contains(sources, current) {
+	if len(toPeers) == 0 || slices.Contains(toPeers, current) {
 		return current
 	}
-	return sources[0]
+	return toPeers[0]
 }
 
 // isOuter reports whether this machine has the address, and other machines may reach it.

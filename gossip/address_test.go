@@ -38,25 +38,22 @@ func TestChooseAddress(t *testing.T) {
 	const public, private = "203.0.113.5", "10.1.2.3"
 	none, both := []ownLink{lo, lxc}, []ownLink{lo, lxc, outerLink(public), outerLink(private)}
 	for name, tc := range map[string]struct {
-		current, want    string
-		toSeeds, toPeers []netip.Addr
-		links            []ownLink
+		current, want string
+		toPeers       []netip.Addr
+		links         []ownLink
 	}{
 		"no network yet":                 {want: "10.0.3.1", links: none},
 		"the network has come":           {current: "10.0.3.1", want: private, links: both},
 		"it has gone":                    {current: private, want: private, links: none},
 		"the address is replaced":        {current: "10.1.2.2", want: private, links: both},
 		"a likelier one is added":        {current: public, want: public, links: both},
-		"the first seed counts":          {want: public, toSeeds: parseAddrs(public, private), toPeers: parseAddrs(private), links: both},
-		"any seed keeps an address":      {current: private, want: private, toSeeds: parseAddrs(public, private), links: both},
-		"a VPN now leads to the seed":    {current: public, want: private, toSeeds: parseAddrs(private), links: both},
-		"peers count without a seed":     {current: private, want: public, toPeers: parseAddrs(public), links: both},
+		"the way to a peer counts":       {current: private, want: public, toPeers: parseAddrs(public), links: both},
 		"a bridge leads to the peer":     {current: private, want: "10.0.3.1", toPeers: parseAddrs("10.0.3.1"), links: both},
 		"and a link to another":          {current: "10.0.3.1", want: private, toPeers: parseAddrs("10.0.3.1", private), links: both},
 		"the likeliest of ways to peers": {want: private, toPeers: parseAddrs(public, private), links: both},
 	} {
 		current, _ := netip.ParseAddr(tc.current) // invalid if empty
-		if got := choose(current, tc.toSeeds, tc.toPeers, tc.links); got.String() != tc.want {
+		if got := choose(current, tc.toPeers, tc.links); got.String() != tc.want {
 			t.Errorf("%s: %v, want %s", name, got, tc.want)
 		}
 	}
@@ -71,9 +68,10 @@ func TestAddressTowardSeed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	alone, _, aloneErr := c.ownAddr(t.Context(), nil)
+	alone, _, aloneErr := c.ownAddr(t.Context())
 	c.Remember(nodeID(2), addrPort("127.0.0.1:9"))
-	a, _, err := c.ownAddr(t.Context(), []string{"127.0.0.1:9", "no port"})
+	c.seeds = []string{"127.0.0.1:9", "no port"}
+	a, _, err := c.ownAddr(t.Context())
 	if err != nil || aloneErr != nil || a != alone {
 		t.Errorf("%v, %v; without seeds %v, %v", a, err, alone, aloneErr)
 	}

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,6 +57,7 @@ type Cluster struct {
 
 	mu        sync.Mutex // taken after memberlist's locks and before the mailbox's
 	members   map[signature.NodeID]present
+	seeds     []string                            // in the order of the configuration
 	peers     map[signature.NodeID]netip.AddrPort // see Remember
 	leaving   map[signature.NodeID]time.Time
 	conflicts map[hintKey]sighting
@@ -94,6 +94,7 @@ func New(cfg Config) (*Cluster, error) {
 		// distinguish two clones that start at the same time.
 		heads:     newHeads(cfg.ID, uint64(clock.Now().UnixNano())&^0xffff|rand.Uint64()&0xffff),
 		members:   map[signature.NodeID]present{},
+		seeds:     cfg.Seeds,
 		peers:     map[signature.NodeID]netip.AddrPort{},
 		leaving:   map[signature.NodeID]time.Time{},
 		conflicts: map[hintKey]sighting{},
@@ -235,19 +236,24 @@ func (c *Cluster) heard(d datagram, src netip.Addr, mayReport func() bool) {
 		c.learn(head{node: d.node, boot: d.boot, seq: d.seq, tree: d.tree, digest: d.digest})
 	}
 	gossips := netip.AddrPortFrom(src, d.gossipPort)
-	if c.isMember(d.node) || c.isPresent(gossips) || !mayReport() {
+	member := c.isMember(d.node) // its beacons from another address show a second network
+	if member && d.kind != kindBeacon || c.isPresent(gossips) || !mayReport() {
 		return
 	}
 	// A datagram with our own ID from elsewhere is a clone or a replay. If it is a clone,
 	// joining it makes memberlist report the conflict.
-	if !c.seek.hear(d.node, gossips) {
+	if !member && !c.seek.hear(d.node, gossips) {
 		c.stats.foundDropped.Add(1)
 	}
-	if d.node == c.cfg.ID {
-		return
+	if d.node != c.cfg.ID {
+		c.found(d.node, netip.AddrPortFrom(src, d.sessionPort))
 	}
-	addr := net.JoinHostPort(src.String(), strconv.Itoa(int(d.sessionPort)))
-	if !c.box.hint(hintKey{kind: hintFound, id: d.node, about: addr}, Found{ID: d.node, Addr: addr}) {
+}
+
+// found reports an address for sessions.
+func (c *Cluster) found(id signature.NodeID, at netip.AddrPort) {
+	addr := at.String()
+	if !c.box.hint(hintKey{kind: hintFound, id: id, about: addr}, Found{ID: id, Addr: addr}) {
 		c.stats.foundDropped.Add(1)
 	}
 }

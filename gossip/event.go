@@ -33,9 +33,9 @@ type (
 		Digest []byte
 	}
 
-	// Found tells where a node that is no member may be dialled.
+	// Found tells where a node may be dialled, apart from the address that it advertises as a member.
 	Found struct {
-		ID   signature.NodeID
+		ID   signature.NodeID // zero if unknown
 		Addr string
 	}
 

@@ -1,12 +1,18 @@
 package gossip
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // SetSeeds replaces the seeds while running. If one is invalid, nothing changes. Members stay members.
 func (c *Cluster) SetSeeds(seeds []string) error {
 	if err := checkSeeds(seeds); err != nil {
 		return err
 	}
+	c.mu.Lock()
+	c.seeds = slices.Clone(seeds)
+	c.mu.Unlock()
 	c.seek.setSeeds(seeds)
 	return nil
 }

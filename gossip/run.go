@@ -26,7 +26,7 @@ func (c *Cluster) Run(ctx context.Context, events chan<- Event) error {
 	}
 	if c.cfg.findsAddress() {
 		var err error
-		if c.own, _, err = c.ownAddr(ctx, c.cfg.Seeds); err != nil {
+		if c.own, _, err = c.ownAddr(ctx); err != nil {
 			return fmt.Errorf("find an address to advertise: %w", err)
 		}
 	}
@@ -74,13 +74,18 @@ func (c *Cluster) runList(ctx context.Context) error {
 		c.stats.tries.Add(1)
 		// The name is for memberlist's log; that of a seed is not known yet.
 		_, err := list.Join([]string{id.String() + "/" + addr.String()})
-		if err == nil {
-			c.stats.joins.Add(1)
+		if err != nil {
+			return err
 		}
-		return err
+		c.stats.joins.Add(1)
+		if id.IsZero() && !c.isPresent(addr) { // a seed on a second network; memberlist does not say who has answered
+			c.found(id, netip.AddrPortFrom(addr.Addr(), uint16(c.cfg.SessionPort)))
+		}
+		return nil
 	}
 	c.log.Info("gossip", "addr", adv.String(), "peer", c.cfg.ID.String())
 
+	c.seek.retryAll()
 	seeking, stop := context.WithCancel(ctx)
 	var g errgroup.Group
 	g.Go(func() error { return c.seek.run(seeking) })
@@ -99,7 +104,7 @@ func (c *Cluster) runList(ctx context.Context) error {
 	return err
 }
 
-// startOver has the next list look for all members, seeds and peers at once.
+// startOver has the next list look for all members and peers.
 func (c *Cluster) startOver() {
 	for id := range c.addresses() {
 		c.lose(id)
@@ -110,7 +115,6 @@ func (c *Cluster) startOver() {
 	for id, addr := range peers {
 		c.seek.addUnreachable(id, addr)
 	}
-	c.seek.retryAll()
 }
 
 // leave tells every member directly, then lets memberlist spread it.

@@ -73,7 +73,7 @@ func (n *Node) followGossip(ctx context.Context, events <-chan gossip.Event) err
 				n.hub.Meet(ev.Member.ID, ev.Member.SessionAddr)
 				n.rememberAddress(ev.Member.ID)
 			case gossip.Found:
-				n.hub.Meet(ev.ID, ev.Addr)
+				n.hub.MeetSpare(ev.ID, ev.Addr)
 			case gossip.Gone:
 				n.noteAlive(ev.ID, false)
 				n.log.Info("peer is gone", "peer", ev.Name)

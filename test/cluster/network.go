@@ -109,6 +109,11 @@ func (nw *Network) Unplug(i int) error {
 	return nw.inside(nw.hub, "", "ip", "link", "set", nw.hosts[i].port, "down")
 }
 
+// Cable joins two hosts directly, by interfaces of that name.
+func (nw *Network) Cable(i, j int, name string) error {
+	return nw.IP(i, fmt.Sprintf("link add %s type veth peer name %s netns %s", name, name, nw.hosts[j].namespace))
+}
+
 // IP runs commands of ip(8) on host i.
 func (nw *Network) IP(i int, commands ...string) error {
 	return nw.batch(nw.hosts[i].namespace, strings.Join(commands, "\n")+"\n")

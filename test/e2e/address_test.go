@@ -1,6 +1,9 @@
 package e2e
 
 import (
+	"fmt"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/clsync/clsync/test/cluster"
@@ -73,4 +76,26 @@ func TestFirstNodeLearnsItsAddress(t *testing.T) {
 	b.Start()
 	advertises(c, a, a.Addr)
 	arrives(t, c, b, "file")
+}
+
+// A pair has a cable of its own beside the switch, which fails.
+func TestSecondNetworkTakesOver_I1(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{Invited: true, Stopped: true})
+	a, b := c.Nodes[0], c.Nodes[1]
+	must(t, c.Net.Cable(0, 1, "eth1"))
+	for i := range c.Nodes {
+		must(t, c.Net.IP(i, fmt.Sprintf("addr add 192.168.7.%d/24 dev eth1", i+1), "link set eth1 up"))
+	}
+	file := filepath.Join(b.Dir, "clsync.toml")
+	write(t, file, strings.Replace(read(t, file), `:7371"]`, `:7371", "192.168.7.1"]`, 1))
+	a.Start()
+	b.Start()
+	c.WaitConnected(wait)
+	if at := b.Status().Peers[0].Addr; at != a.Addr+":7370" {
+		t.Errorf("the session begins at %s, not on the network of the first seed", at)
+	}
+	c.Partition([]int{0}, []int{1})
+	write(t, a.Path("file"), "by the cable\n")
+	awaitPath(c, b, "file")
 }

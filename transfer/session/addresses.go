@@ -12,6 +12,7 @@ const (
 	maxAddrsEach = 8         // of one peer
 	hintFor      = time.Hour // an address that never worked is tried so long after the last hint
 	hintGap      = time.Second
+	headStart    = time.Second      // of a dial, before another address of its peer is tried too
 	selfPause    = 10 * time.Minute // until an address that was our own is tried again
 	steady       = 10 * time.Second // a session that lived so long was no failure
 )
@@ -27,6 +28,7 @@ type peerAddr struct {
 	fails   int
 	err     error // of the last dial; nil: somebody was there
 	dialing bool
+	spare   bool // the peer does not advertise it, and it may be on a slower or dearer network
 }
 
 // An addressBook decides which address to dial when. It reads no clock and does no I/O.
@@ -38,18 +40,37 @@ type addressBook struct {
 // meet notes a hint. A fresh hint for an address in back-off brings the next dial
 // forward, but never to more than one per hintGap.
 func (p *addressBook) meet(now time.Time, id signature.NodeID, addr string) {
+	if at := p.note(now, id, addr); at != nil {
+		at.spare = false
+		p.hasten(now, at)
+	}
+}
+
+// meetSpare is meet for an address that is dialled only after the advertised ones.
+func (p *addressBook) meetSpare(now time.Time, id signature.NodeID, addr string) {
+	if at := p.note(now, id, addr); at != nil && (!at.spare || at.err != nil) {
+		p.hasten(now, at)
+	}
+}
+
+// note returns the entry of an address, or nil if there is no room. A new one is a spare.
+func (p *addressBook) note(now time.Time, id signature.NodeID, addr string) *peerAddr {
 	at := p.byAddr[addr]
 	if at == nil {
 		if !p.room(id) {
-			return
+			return nil
 		}
-		at = &peerAddr{addr: addr, next: now}
+		at = &peerAddr{addr: addr, next: now.Add(headStart), spare: true}
 		p.byAddr[addr] = at
 	}
 	if !id.IsZero() {
 		at.id = id
 	}
 	at.hinted = now
+	return at
+}
+
+func (p *addressBook) hasten(now time.Time, at *peerAddr) {
 	if soon := at.tried.Add(max(hintGap, p.min)); soon.Before(at.next) && at.next.Sub(now) < selfPause/2 {
 		at.next = soon
 	}
@@ -98,25 +119,36 @@ func worse(a, b *peerAddr) bool {
 }
 
 // due returns the addresses to dial now, marked as dialing, and when to ask again. It picks
-// one address per peer at a time, preferring the one that last worked.
+// one address per peer at a time, preferring the one that last worked, and a further one if that dial hangs.
+// A spare of which the peer is unknown is dialled only while some peer cannot be reached.
 func (p *addressBook) due(now time.Time, wanted func(signature.NodeID) bool) (out []*peerAddr, again time.Time) {
 	best := map[signature.NodeID]*peerAddr{}
 	busy := map[signature.NodeID]bool{}
-	for addr, at := range p.byAddr {
-		if !at.dialing && at.worked.IsZero() && now.Sub(at.hinted) > hintFor {
-			delete(p.byAddr, addr)
+	unreached := false
+	askAt := func(t time.Time) {
+		if again.IsZero() || t.Before(again) {
+			again = t
 		}
-		busy[at.id] = busy[at.id] || at.dialing
+	}
+	for addr, at := range p.byAddr {
+		switch hangs := at.tried.Add(headStart); {
+		case !at.dialing && at.worked.IsZero() && now.Sub(at.hinted) > hintFor:
+			delete(p.byAddr, addr)
+		case at.id.IsZero() || !wanted(at.id):
+		case at.dialing && now.Before(hangs):
+			busy[at.id] = true
+			askAt(hangs)
+		case at.dialing || at.err != nil:
+			unreached = true
+		}
 	}
 	for _, at := range p.byAddr {
 		known := !at.id.IsZero()
-		if at.dialing || known && (busy[at.id] || !wanted(at.id)) {
+		if at.dialing || known && (busy[at.id] || !wanted(at.id)) || !known && at.spare && !unreached {
 			continue
 		}
 		if at.next.After(now) {
-			if again.IsZero() || at.next.Before(again) {
-				again = at.next
-			}
+			askAt(at.next)
 			continue
 		}
 		if !known {
@@ -130,6 +162,7 @@ func (p *addressBook) due(now time.Time, wanted func(signature.NodeID) bool) (ou
 	}
 	for _, at := range out {
 		at.dialing, at.tried = true, now
+		askAt(now.Add(headStart))
 	}
 	return out, again
 }
@@ -185,6 +218,9 @@ func (p *addressBook) disconnected(now time.Time, id signature.NodeID, lived tim
 			at.fails = 1
 		}
 		at.next = now.Add(backoff(p.min, p.max, at.fails, jitter))
+		if at.spare {
+			at.next = at.next.Add(headStart)
+		}
 	}
 }
 

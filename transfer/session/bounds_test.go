@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -375,5 +376,39 @@ func TestStrangersKeepNoMemberOut(t *testing.T) {
 	}
 	if err := dialTLS(t, a, id).Handshake(); err != nil {
 		t.Error(err)
+	}
+}
+
+// A second network takes over while the dial on the first still hangs, and not before.
+func TestSpareAddress(t *testing.T) {
+	id := signature.NodeID{1}
+	for _, hinted := range []signature.NodeID{id, {}} {
+		p, now, live := newPlaces(), start, false
+		dials := func(after time.Duration, want ...string) {
+			t.Helper()
+			now = now.Add(after)
+			due, again := p.due(now, func(signature.NodeID) bool { return !live })
+			if !slices.Equal(addrs(due), want) || len(due) > 0 && (again.IsZero() || again.After(now.Add(headStart))) {
+				t.Fatalf("%v: dials %v, want %v; asks again after %v", now.Sub(start), addrs(due), want, again.Sub(now))
+			}
+		}
+		p.meetSpare(now, hinted, "spare:1")
+		p.meet(now, id, "first:1")
+		dials(0, "first:1")
+		p.reached(now, "first:1", id)
+		live = true
+		dials(time.Minute)
+		for range 2 { // the first is preferred again, although the spare has worked last
+			live = false
+			p.disconnected(now, id, time.Minute, ErrDead, 0)
+			p.meetSpare(now, hinted, "spare:1")
+			dials(p.min, "first:1")
+			dials(headStart / 2)
+			dials(headStart/2, "spare:1")
+			p.reached(now, "spare:1", id)
+			p.failed(now, "first:1", 0, errStopped)
+			live = true
+			dials(time.Minute)
+		}
 	}
 }

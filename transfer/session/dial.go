@@ -25,12 +25,17 @@ const maxDials = 16
 // Meet says that the peer id, or any peer if id is zero, may be at addr (host:port). An address
 // that has worked is dialled, with back-off, whenever its peer is disconnected, until Forget. One
 // that never worked is dropped an hour after the last Meet, so callers repeat the call.
-func (h *Hub) Meet(id signature.NodeID, addr string) {
+func (h *Hub) Meet(id signature.NodeID, addr string) { h.meet(id, addr, h.addressBook.meet) }
+
+// MeetSpare is Meet for an address that the peer does not advertise. It is dialled if the others fail.
+func (h *Hub) MeetSpare(id signature.NodeID, addr string) { h.meet(id, addr, h.addressBook.meetSpare) }
+
+func (h *Hub) meet(id signature.NodeID, addr string, note func(time.Time, signature.NodeID, string)) {
 	if id == h.self {
 		return
 	}
 	h.mu.Lock()
-	h.addressBook.meet(clock.Now(), id, addr)
+	note(clock.Now(), id, addr)
 	h.mu.Unlock()
 	h.wakeDialer()
 }

@@ -251,7 +251,7 @@ func (h *Hub) start(k candidate, t sessionID, first []byte) error {
 	h.live[id], h.last[id] = s, s
 	h.addrs[id] = s.ip
 	h.wg.Go(s.run)
-	h.addressBook.meet(clock.Now(), id, s.peer.Addr)
+	h.addressBook.meetSpare(clock.Now(), id, s.peer.Addr)
 	close(h.changed)
 	h.changed = make(chan struct{})
 	return nil
