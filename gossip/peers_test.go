@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"net"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/memberlist"
@@ -63,5 +64,26 @@ func TestForwardedPortIsAdvertised(t *testing.T) {
 	b.until("it has found the other", b.members(1))
 	if at := b.Members()[0].SessionAddr; at != "127.0.0.2:17370" {
 		t.Errorf("is to be dialled at %s", at)
+	}
+}
+
+func TestNextListWaitsForItsPort(t *testing.T) {
+	c, err := New(config(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	tries := 0
+	c.listen = func() (link, error) {
+		if tries++; tries < 4 {
+			return nil, syscall.EADDRINUSE
+		}
+		return nil, nil
+	}
+	if _, err := c.open(t.Context()); err == nil {
+		t.Error("the first list waits for a port that another program has")
+	}
+	c.at.Store(new(addrPort("127.0.0.2:7371")))
+	if _, err := c.open(t.Context()); err != nil {
+		t.Error(err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -55,7 +56,7 @@ func (c *Cluster) Run(ctx context.Context, events chan<- Event) error {
 
 // runList runs memberlist until ctx ends, or this node has another address.
 func (c *Cluster) runList(ctx context.Context) error {
-	t, err := c.listen()
+	t, err := c.open(ctx)
 	if err != nil {
 		return err
 	}
@@ -102,6 +103,19 @@ func (c *Cluster) runList(ctx context.Context) error {
 		c.startOver()
 	}
 	return err
+}
+
+// reopenFor is how long the port of the list before may stay taken. A child process has a copy of each socket until it runs its program.
+const reopenFor = 5 * time.Second
+
+// open opens the sockets for a list.
+func (c *Cluster) open(ctx context.Context) (link, error) {
+	for began := clock.Now(); ; time.Sleep(reopenFor / 100) {
+		t, err := c.listen()
+		if !errors.Is(err, syscall.EADDRINUSE) || !c.Addr().IsValid() || ctx.Err() != nil || time.Since(began) > reopenFor {
+			return t, err
+		}
+	}
 }
 
 // startOver has the next list look for all members and peers.

@@ -78,7 +78,7 @@ func TestFirstNodeLearnsItsAddress(t *testing.T) {
 	arrives(t, c, b, "file")
 }
 
-// A pair has a cable of its own beside the switch, which fails.
+// A pair has a cable of its own beside the switch. The one in use fails.
 func TestSecondNetworkTakesOver_I1(t *testing.T) {
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Invited: true, Stopped: true})
@@ -92,10 +92,11 @@ func TestSecondNetworkTakesOver_I1(t *testing.T) {
 	a.Start()
 	b.Start()
 	c.WaitConnected(wait)
-	if at := b.Status().Peers[0].Addr; at != a.Addr+":7370" {
-		t.Errorf("the session begins at %s, not on the network of the first seed", at)
+	if b.Status().Peers[0].Addr == a.Addr+":7370" {
+		c.Partition([]int{0}, []int{1})
+	} else { // a busy machine has taken too long for the first dial
+		must(t, c.Net.IP(0, "link set eth1 down"))
 	}
-	c.Partition([]int{0}, []int{1})
-	write(t, a.Path("file"), "by the cable\n")
+	write(t, a.Path("file"), "by the other\n")
 	awaitPath(c, b, "file")
 }

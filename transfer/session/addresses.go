@@ -12,9 +12,9 @@ const (
 	maxAddrsEach = 8         // of one peer
 	hintFor      = time.Hour // an address that never worked is tried so long after the last hint
 	hintGap      = time.Second
-	headStart    = time.Second      // of a dial, before another address of its peer is tried too
-	selfPause    = 10 * time.Minute // until an address that was our own is tried again
-	steady       = 10 * time.Second // a session that lived so long was no failure
+	headStart    = 300 * time.Millisecond // of a dial, before another address is tried too; short enough to save a lease
+	selfPause    = 10 * time.Minute       // until an address that was our own is tried again
+	steady       = 10 * time.Second       // a session that lived so long was no failure
 )
 
 // A peerAddr is an address where a peer may be.
