@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/clsync/clsync/signature/clock"
 )
 
@@ -68,17 +70,17 @@ func (c *Cluster) ownAddr(ctx context.Context) (own netip.Addr, networked bool, 
 	asking, cancel := context.WithTimeout(ctx, askRoutes)
 	defer cancel()
 	for _, seed := range seeds {
-		if a := sourceTo(asking, seed); a.IsValid() && !a.IsLoopback() {
+		if a := sourceTo(asking, seed); a.IsValid() && !a.IsLoopback() && c.allows(a) {
 			return a, true, nil
 		}
 	}
 	var toPeers []netip.Addr
 	for _, peer := range c.peerAddrs() {
-		if a := sourceTo(ctx, peer.String()); a.IsGlobalUnicast() && a != peer.Addr() {
+		if a := sourceTo(ctx, peer.String()); a.IsGlobalUnicast() && a != peer.Addr() && c.allows(a) {
 			toPeers = append(toPeers, a)
 		}
 	}
-	links, err := ownLinks()
+	links, err := c.ownLinks()
 	own = choose(c.own, toPeers, links)
 	return own, len(toPeers) > 0 || isOuter(links, own), err
 }
@@ -100,7 +102,13 @@ func isOuter(links []ownLink, a netip.Addr) bool {
 	return a.IsGlobalUnicast() && slices.ContainsFunc(links, func(l ownLink) bool { return !l.inner && slices.Contains(l.addrs, a) })
 }
 
-func ownLinks() ([]ownLink, error) {
+// allows reports whether a member may have the address.
+func (c *Cluster) allows(a netip.Addr) bool {
+	return (&memberlist.Config{CIDRsAllowed: c.cidrs}).IPAllowed(a.AsSlice()) == nil
+}
+
+// ownLinks returns the machine's interfaces, with the addresses that a member may have.
+func (c *Cluster) ownLinks() ([]ownLink, error) {
 	links, err := net.Interfaces()
 	if err != nil {
 		return nil, err
@@ -115,7 +123,7 @@ func ownLinks() ([]ownLink, error) {
 		_, err = os.Stat("/sys/class/net/" + l.Name + "/bridge")
 		own := ownLink{inner: err == nil && !routed[l.Name]}
 		for _, a := range addrs {
-			if p, err := netip.ParsePrefix(a.String()); err == nil {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && c.allows(p.Addr().Unmap()) {
 				own.addrs = append(own.addrs, p.Addr().Unmap())
 			}
 		}

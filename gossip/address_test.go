@@ -76,3 +76,16 @@ func TestAddressTowardSeed(t *testing.T) {
 		t.Errorf("%v, %v; without seeds %v, %v", a, err, alone, aloneErr)
 	}
 }
+
+// No address of this machine is allowed, as before its network has come.
+func TestOwnAddressOutsideTheCIDRs(t *testing.T) {
+	cfg := config(1)
+	cfg.CIDRs = []string{"198.51.100.77/32"}
+	r := start(t, cfg)
+	if err := r.stop(); err != nil {
+		t.Error(err)
+	}
+	if own, networked, err := r.ownAddr(t.Context()); !own.IsLoopback() || networked || err != nil {
+		t.Errorf("%v, networked: %v, %v", own, networked, err)
+	}
+}

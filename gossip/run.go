@@ -143,8 +143,10 @@ func (c *Cluster) leave(list *memberlist.Memberlist) error {
 		}
 		pings.Go(func() { c.pingUntil(left, list, id, addr) })
 	}
-	if err := list.Leave(c.pace.leave); err != nil {
-		c.log.Debug("leave", "err", err) // the others will notice
+	if c.allows(c.Addr().Addr()) { // else memberlist has refused this node itself, and would panic
+		if err := list.Leave(c.pace.leave); err != nil {
+			c.log.Debug("leave", "err", err) // the others will notice
+		}
 	}
 	close(left)
 	pings.Wait()
