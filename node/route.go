@@ -59,6 +59,7 @@ func (n *Node) up(p session.Peer) {
 	n.mu.Unlock()
 	n.log.Info("peer connected", "peer", p.Name, "addr", p.Addr)
 	n.introduce(p)
+	n.leases.PeerUp(p.Name)
 	n.rememberAddress(p.ID)
 	if s.incompatible != nil {
 		n.log.Warn("no tree is replicated with this node", "peer", p.Name, "err", s.incompatible)

@@ -83,6 +83,21 @@ func (l *Leases) Receive(from signature.NodeID, typ byte, payload []byte) error 
 	return nil
 }
 
+// PeerUp repeats the renewals that a voter may have missed. If the queue is full, they wait for their time.
+func (l *Leases) PeerUp(name string) {
+	if !l.votes(name) {
+		return
+	}
+	select {
+	case l.calls <- func(context.Context) {
+		for _, h := range l.holders {
+			h.Hasten()
+		}
+	}:
+	default:
+	}
+}
+
 // vote calls answer with the answer to a request once that is durable, or never if the write fails. A request that is
 // repeated then finds its grant in memory, so it must write again. Leases that were granted before are still renewed.
 func (l *Leases) vote(now time.Duration, from signature.NodeID, a lease.Ask, answer func(lease.Answer)) {

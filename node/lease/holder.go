@@ -130,6 +130,13 @@ func (h *Holder) renewAt() time.Duration {
 	return (h.renewed/slot + 4) * slot
 }
 
+// Hasten makes a renewal due at once if the last one has found no majority. The next regular one may be too late.
+func (h *Holder) Hasten() {
+	if h.phase == Holding && h.until < h.renewed+h.usable() {
+		h.renewed = -h.cfg.TTL
+	}
+}
+
 // Claim begins to claim the unit, or succeeds at once if it is held. With allowAlone the operator
 // allows holding it without a majority.
 func (h *Holder) Claim(now time.Duration, allowAlone bool) (fx Effects) {

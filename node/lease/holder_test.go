@@ -41,3 +41,29 @@ func TestGrantFromBeforeARestartIsPassedOn(t *testing.T) {
 		}
 	}
 }
+
+// A voter returns after the last regular renewal that could have saved the lease.
+func TestReturningVoterIsAskedAtOnce(t *testing.T) {
+	c := Config{Name: "a", Members: []string{"a"}, TTL: 15 * time.Second}
+	h, now := NewHolder(c, Unit{Tree: "lxc", Name: "c1"}), time.Hour
+	answer := func(fx Effects) {
+		for len(fx.Asks) > 0 {
+			fx = h.Answered(now, "a", fx.Asks[0].Round, Answer{Yes: true})
+		}
+	}
+	answer(h.Claim(now, false))
+	if h.Hasten(); len(h.Tick(now).Asks) > 0 {
+		t.Error("a lease that was just granted is renewed")
+	}
+	for range 3 {
+		now, _ = h.Wake()
+		h.Tick(now)
+	}
+	giveUp, _ := h.Wake()
+	now = giveUp - time.Millisecond
+	h.Hasten()
+	answer(h.Tick(now))
+	if fx := h.Tick(giveUp); fx.GiveUp || h.Left(now) != Usable(c.TTL) {
+		t.Errorf("gives up: %v, with %v left", fx.GiveUp, h.Left(now))
+	}
+}

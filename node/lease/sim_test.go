@@ -238,6 +238,9 @@ func (w *world) step() {
 				n.save()
 			}
 		}
+		if w.opt.eager && w.rnd.IntN(50) == 0 {
+			n.holder.Hasten()
+		}
 		if at, ok := n.holder.Wake(); ok && local >= at {
 			w.perform(n, n.holder.Tick(local))
 		}
