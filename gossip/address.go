@@ -42,6 +42,10 @@ func (c *Cluster) awaitMove(ctx context.Context) netip.Addr {
 		if err != nil {
 			continue
 		}
+		addrs = slices.DeleteFunc(addrs, func(a net.Addr) bool { // each container that starts brings a link-local one
+			ip, ok := a.(*net.IPNet)
+			return ok && !ip.IP.IsGlobalUnicast()
+		})
 		var hosts []string
 		for _, s := range c.Seeds() {
 			hosts = append(hosts, s.Hosts...)

@@ -207,7 +207,8 @@ func (s *Status) refusal(r Refused) string {
 	case RefusedStranger:
 		return fmt.Sprintf("%s was refused: it has another cluster key than this node, or another name of the cluster. If it belongs to cluster %s, %s", host, Escape(s.Node.Cluster), lower(s.keyAdvice()))
 	case RefusedCluster:
-		return fmt.Sprintf("%s was refused: it is of cluster %s, and here the cluster is %s. If they are one, both have the same cluster = in clsync.toml. If not, take this node out of seeds there", host, r.Reason, Escape(s.Node.Cluster))
+		return fmt.Sprintf("%s was refused: it is of cluster %s, and here the cluster is %s. If they are one, both have the same cluster = in clsync.toml. If not, take this node out of seeds there, and if it is known there: clsync nodes remove %s",
+			host, r.Reason, Escape(s.Node.Cluster), signature.ShellWord(s.Node.Name))
 	case RefusesStranger:
 		return fmt.Sprintf("%s does not accept the cluster key of this node. %s", host, s.keyAdvice())
 	case RefusesUs:

@@ -142,7 +142,7 @@ func (g *guard) checkLocked() error {
 	}
 	g.mu.Lock()
 	if err == nil && g.want != "" && id.Marker != g.want {
-		err = fmt.Errorf("%s is the root of another tree (marker %s, expected %s)",
+		err = fmt.Errorf("%s is the root of another tree (marker %s, expected %s); mount the right disk, or mend path in clsync.toml; if this folder is the right one, move its .clsync out of it, and see clsync status",
 			signature.Quote(g.dir), signature.Quote(id.Marker), signature.Quote(g.want))
 	}
 	other := (id.Ino != g.current.Ino || id.Dev != g.current.Dev) && !g.reclaimer.accepted
