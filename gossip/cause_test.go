@@ -2,9 +2,14 @@ package gossip
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"net"
 	"net/netip"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/clsync/clsync/gossip/why"
 )
@@ -70,5 +75,23 @@ func TestSeedsSayWhy(t *testing.T) {
 	lonely.until("the seed is joined", func() bool {
 		s := lonely.Seeds()
 		return len(lonely.Members()) == 1 && len(s) == 1 && s[0].Cause == ""
+	})
+}
+
+// A dead host on the same network does not answer, or has no route, as ARP gives up or tries again.
+func TestDeadSeedIsLoggedOnceForEachCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		s := newSeeker(nil, LAN.pace(), slog.New(slog.NewTextHandler(&log, nil)))
+		seed := &target{seed: "server1"}
+		for range 10 {
+			for _, said := range []string{"i/o timeout", "no route to host"} {
+				s.note(seed, "", nil, errors.New(said))
+				time.Sleep(30 * time.Second)
+			}
+		}
+		if strings.Count(log.String(), "\n") != 2 {
+			t.Error(log.String())
+		}
 	})
 }

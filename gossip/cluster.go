@@ -245,13 +245,14 @@ func (c *Cluster) heard(d datagram, src netip.Addr, mayReport func() bool) {
 	if !member && !c.seek.hear(d.node, gossips) {
 		c.stats.foundDropped.Add(1)
 	}
-	if d.node != c.cfg.ID {
-		c.found(d.node, netip.AddrPortFrom(src, d.sessionPort))
-	}
+	c.found(d.node, netip.AddrPortFrom(src, d.sessionPort))
 }
 
-// found reports an address for sessions.
+// found reports an address for sessions, unless it is that of our clone.
 func (c *Cluster) found(id signature.NodeID, at netip.AddrPort) {
+	if id == c.cfg.ID {
+		return
+	}
 	addr := at.String()
 	if !c.box.hint(hintKey{kind: hintFound, id: id, about: addr}, Found{ID: id, Addr: addr}) {
 		c.stats.foundDropped.Add(1)

@@ -410,7 +410,7 @@ func TestMoveIsNoClone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for range 5 {
+		for range 20 {
 			if c.conflict(nodeID(2), "127.0.0.77:7371") {
 				t.Error("a node that has moved is taken for a clone")
 			}

@@ -85,7 +85,7 @@ func (t Timing) pace() pace {
 		beacons:     []time.Duration{200 * time.Millisecond, 300 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second, 5 * time.Second},
 		beaconEvery: 15 * time.Second,
 		rescan:      10 * time.Second,
-		moves:       20 * time.Second, // the time to declare the old address dead, plus DeadNodeReclaimTime
+		moves:       time.Minute, // until all have given up the old address, which they also pass on to each other
 		reconflict:  time.Minute,
 	}
 	if t == Fast {
@@ -93,7 +93,7 @@ func (t Timing) pace() pace {
 		p.retryMin, p.retryMax, p.check = 50*time.Millisecond, 500*time.Millisecond, 100*time.Millisecond
 		p.leave = time.Second
 		p.beacons = []time.Duration{20 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond}
-		p.beaconEvery, p.rescan, p.reconflict, p.moves = 500*time.Millisecond, time.Second, time.Second, 0
+		p.beaconEvery, p.rescan, p.reconflict, p.moves = 500*time.Millisecond, time.Second, time.Second, 5*time.Second
 	}
 	return p
 }

@@ -79,7 +79,7 @@ func (c *Cluster) runList(ctx context.Context) error {
 			return err
 		}
 		c.stats.joins.Add(1)
-		if id.IsZero() && !c.isPresent(addr) { // a seed on a second network; memberlist does not say who has answered
+		if !c.isPresent(addr) { // on a second network, or at a new address that the list has yet to accept
 			c.found(id, netip.AddrPortFrom(addr.Addr(), uint16(c.cfg.SessionPort)))
 		}
 		return nil

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/clsync/clsync/gossip/why"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 )
@@ -33,11 +34,10 @@ type target struct {
 	wait        time.Duration // the last back-off
 	busy        bool
 
-	why     *failure  // for a seed: why the last attempt failed; nil: it succeeded
-	failing time.Time // the first failure since the last success
-	tried   bool      // an attempt has finished
-	told    string    // the failure that was logged last
-	toldAt  time.Time
+	why     *failure                // for a seed: why the last attempt failed; nil: it succeeded
+	failing time.Time               // the first failure since the last success
+	tried   bool                    // an attempt has finished
+	told    map[why.Cause]time.Time // when each cause was logged since the last success; a dead host causes two in turn
 }
 
 // A seeker joins seeds, nodes found by multicast, and unreachable members, until they are members.
@@ -268,20 +268,20 @@ func (s *seeker) note(t *target, key string, addrs []netip.AddrPort, err error) 
 	}
 	t.tried = true
 	if err == nil {
-		if t.told != "" {
+		if len(t.told) > 0 {
 			s.log.Info("seed is joined", "seed", t.seed)
 		}
-		t.why, t.told = nil, ""
+		t.why, t.told = nil, nil
 		return
 	}
 	now := clock.Now()
 	if t.why == nil {
-		t.failing = now
+		t.failing, t.told = now, map[why.Cause]time.Time{}
 	}
 	t.why = s.explain(addrs, err)
-	if said := t.why.Error(); now.Sub(t.failing) >= seedWarnAfter && (said != t.told || now.Sub(t.toldAt) >= seedReminder) {
-		t.told, t.toldAt = said, now
-		s.log.Warn("seed cannot be joined; it is tried again and again", "seed", t.seed, "err", said)
+	if now.Sub(t.failing) >= seedWarnAfter && now.Sub(t.told[t.why.cause]) >= seedReminder {
+		t.told[t.why.cause] = now
+		s.log.Warn("seed cannot be joined; it is tried again and again", "seed", t.seed, "err", t.why.Error())
 	}
 }
 
