@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 
 	"github.com/clsync/clsync/gossip"
@@ -162,11 +163,19 @@ func (n *Node) Announce(tree string, head []byte) {
 	}
 }
 
-// Alive returns the nodes that gossip believes to be alive.
-func (n *Node) Alive() map[signature.NodeID]bool {
+// Reachable returns the nodes that gossip believes to be alive, and that have a session with this node or with one of the relays.
+// Gossip alone carries no changes: it may pass a firewall or tunnel that sessions do not.
+func (n *Node) Reachable(relays []signature.NodeID) map[signature.NodeID]bool {
+	members := n.cluster.Members()
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	ids := map[signature.NodeID]bool{}
-	for _, m := range n.cluster.Members() {
-		ids[m.ID] = true
+	for _, m := range members {
+		p := n.peers[m.ID]
+		ids[m.ID] = p != nil && p.connected && p.incompatible == nil || slices.ContainsFunc(relays, func(id signature.NodeID) bool {
+			relay := n.peers[id]
+			return relay != nil && (relay.about == nil || slices.Contains(relay.about.Partners, m.ID)) // the first release does not say
+		})
 	}
 	return ids
 }

@@ -3,7 +3,9 @@ package node
 import (
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/transfer/message"
@@ -38,10 +40,13 @@ func readHello(p session.Peer) (*peerState, error) {
 	return s, nil
 }
 
-// about describes this node for its peers' status.
+// about describes this node for its peers.
 func (n *Node) about() message.About {
 	a := message.About{Release: n.release, Keys: n.identity.Keys()}
 	a.Settings, a.Trees = n.Config().Same()
+	if n.hasUnits() {
+		a.Partners = slices.DeleteFunc(n.connected(), func(id signature.NodeID) bool { return !n.IsPartner(id) })
+	}
 	for tree, why := range n.stoppedTrees() {
 		if of := a.Trees[tree]; of != nil {
 			of[control.TreeStops] = why
@@ -57,6 +62,8 @@ func (n *Node) about() message.About {
 
 // introduce tells peers about this node. Older releases do not ask for it.
 func (n *Node) introduce(to ...session.Peer) {
+	n.introducing.Lock()
+	defer n.introducing.Unlock()
 	frame := n.about().Encode()
 	for _, p := range to {
 		if p.Protocol == trust.FirstALPN {
@@ -88,6 +95,10 @@ func aboutStatus(a *message.About) *control.About {
 		return nil
 	}
 	return &control.About{Keys: a.Keys, Settings: a.Settings, Trees: a.Trees}
+}
+
+func (n *Node) hasUnits() bool {
+	return slices.ContainsFunc(n.Config().Trees, func(t config.Tree) bool { return !t.Units.None() })
 }
 
 // IntroduceAll tells all peers about this node again.

@@ -42,6 +42,8 @@ type Node struct {
 	foundRsync atomic.Pointer[exchange.Rsync]
 	drain      draining
 
+	introducing sync.Mutex // so that the latest About is sent last
+
 	mu       sync.Mutex
 	cfg      *config.Config
 	trees    map[string]*slot

@@ -58,7 +58,11 @@ func (n *Node) up(p session.Peer) {
 	trees := n.runningLocked()
 	n.mu.Unlock()
 	n.log.Info("peer connected", "peer", p.Name, "addr", p.Addr)
-	n.introduce(p)
+	if n.hasUnits() {
+		n.IntroduceAll()
+	} else {
+		n.introduce(p)
+	}
 	n.leases.PeerUp(p.Name)
 	n.rememberAddress(p.ID)
 	if s.incompatible != nil {
@@ -78,6 +82,9 @@ func (n *Node) down(ev session.Down) {
 	}
 	n.mu.Unlock()
 	n.log.Warn("peer lost", "peer", n.PeerName(ev.ID), "err", ev.Err)
+	if n.hasUnits() {
+		n.IntroduceAll()
+	}
 	if errors.Is(ev.Err, session.ErrFrame) {
 		n.Distrust(ev.ID, ev.Err)
 	}

@@ -37,7 +37,7 @@ import (
 type Node interface {
 	exchange.Node
 	Started() time.Time
-	Alive() map[signature.NodeID]bool
+	Reachable(relays []signature.NodeID) map[signature.NodeID]bool
 	Announce(tree string, head []byte)
 	Disown(t *Tree, seq uint64) bool
 	TakeDisowned(tree string, a signature.Actor) signature.VersionVector

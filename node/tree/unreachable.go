@@ -11,7 +11,7 @@ import (
 )
 
 // unreachableAfter is how long there must be no sign of a node before it is unreachable. Signs are a
-// session, gossip, and new changes of it that other peers relay.
+// session, gossip together with a way for its changes, and new changes of it that other peers relay.
 const unreachableAfter = 3 * time.Second
 
 // reachability tracks the last sign of each node. The loop owns it.
@@ -37,7 +37,7 @@ func (t *Tree) checkReachability(now time.Time) []replica.Event {
 	for a, seq := range t.core.Known() {
 		known[a.Node] += seq
 	}
-	var alive map[signature.NodeID]bool
+	var reachable map[signature.NodeID]bool
 	var unreachable []signature.NodeID
 	for _, n := range t.node.Registry().List() {
 		if n.Removed || n.ID == t.node.ID() {
@@ -47,10 +47,10 @@ func (t *Tree) checkReachability(now time.Time) []replica.Event {
 		open := s != nil && s.open
 		heard := open || known[n.ID] != h.known[n.ID]
 		if !heard {
-			if alive == nil {
-				alive = t.node.Alive()
+			if reachable == nil {
+				reachable = t.node.Reachable(t.openPeers())
 			}
-			heard = alive[n.ID]
+			heard = reachable[n.ID]
 		}
 		if h.hear(now, n.ID, heard, open) {
 			unreachable = append(unreachable, n.ID)
@@ -72,6 +72,16 @@ func (t *Tree) checkReachability(now time.Time) []replica.Event {
 	}
 	h.unreachable = unreachable
 	return []replica.Event{replica.Unreachable{IDs: unreachable}}
+}
+
+// openPeers returns the peers that replicate this tree now.
+func (t *Tree) openPeers() (ids []signature.NodeID) {
+	for id, s := range t.sessions {
+		if s.open {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // hear notes whether there is a sign of a node now, and reports whether it is unreachable. The timeout

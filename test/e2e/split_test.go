@@ -76,6 +76,13 @@ func keptUnits(t *testing.T, n *cluster.Node) []string {
 // noticed: whatever is changed from then on carries marks.
 func parted(t *testing.T, o cluster.Options, groups ...[]int) *cluster.Cluster {
 	t.Helper()
+	c := withUnits(t, o)
+	c.Partition(groups...)
+	return c
+}
+
+func withUnits(t *testing.T, o cluster.Options) *cluster.Cluster {
+	t.Helper()
 	o.TreeConfig = aUnit + o.TreeConfig
 	c := connected(t, o)
 	a := c.Nodes[0]
@@ -87,7 +94,6 @@ func parted(t *testing.T, o cluster.Options, groups ...[]int) *cluster.Cluster {
 	must(t, os.Mkdir(a.Path("c2"), 0o755))
 	write(t, a.Path("c2", "other"), "a unit that is left alone\n")
 	c.WaitIdentical(wait)
-	c.Partition(groups...)
 	return c
 }
 
@@ -158,48 +164,53 @@ func TestSplitUnit_I8_I9(t *testing.T) {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			t.Parallel()
 			c := parted(t, cluster.Options{Nodes: nodes}, groups...)
-			a, b := c.Nodes[0], c.Nodes[1]
-			waitLost(t, c, a, b)
-			before := a.TreeStatus().Counters["versions_made"]
-			changeOn(t, a, 0)
-			noted(t, c, a, before) // so that there is no doubt about which side is later
-			changeOn(t, b, 3)
-			write(t, b.Path("c1", "rootfs", "last"), "the latest of all\n")
-			wins, loses := variantOf(t, b.Path("c1")), variantOf(t, a.Path("c1"))
-			if d := differ(wins, loses); d == "" {
-				t.Fatal("the sides are equal")
-			}
-			c.Heal()
-			c.Until("the unit is what it is on "+b.Name+" everywhere", 2*wait, func() string {
-				for _, n := range c.Nodes {
-					if d := differ(wins, variantOf(t, n.Path("c1"))); d != "" {
-						return n.Name + ": " + d
-					}
-				}
-				return ""
-			})
-			c.WaitIdentical(wait)
-			kept := keptUnits(t, a)
-			if len(kept) != 1 {
-				t.Fatalf("%s keeps %q", a.Name, kept)
-			}
-			if d := differ(loses, variantOf(t, kept[0])); d != "" {
-				t.Errorf("what %s keeps is not what it had: %s", a.Name, d)
-			}
-			if kept := keptUnits(t, b); len(kept) > 0 {
-				t.Errorf("%s won and keeps %q", b.Name, kept)
-			}
-			for _, n := range c.Nodes {
-				out, err := n.Clsync("status")
-				if err != nil || strings.Contains(out, "split brain") {
-					t.Errorf("%s: %v\n%s", n.Name, err, out)
-				}
-			}
-			// It goes on as any other.
-			write(t, a.Path("c1", "rootfs", "after"), "written by who lost\n")
-			c.WaitIdentical(wait)
+			splitUnit(t, c, c.Heal)
 		})
 	}
+}
+
+// splitUnit changes a unit on a and b, which are cut off until heal.
+func splitUnit(t *testing.T, c *cluster.Cluster, heal func()) {
+	a, b := c.Nodes[0], c.Nodes[1]
+	waitLost(t, c, a, b)
+	before := a.TreeStatus().Counters["versions_made"]
+	changeOn(t, a, 0)
+	noted(t, c, a, before) // so that there is no doubt about which side is later
+	changeOn(t, b, 3)
+	write(t, b.Path("c1", "rootfs", "last"), "the latest of all\n")
+	wins, loses := variantOf(t, b.Path("c1")), variantOf(t, a.Path("c1"))
+	if d := differ(wins, loses); d == "" {
+		t.Fatal("the sides are equal")
+	}
+	heal()
+	c.Until("the unit is what it is on "+b.Name+" everywhere", 2*wait, func() string {
+		for _, n := range c.Nodes {
+			if d := differ(wins, variantOf(t, n.Path("c1"))); d != "" {
+				return n.Name + ": " + d
+			}
+		}
+		return ""
+	})
+	c.WaitIdentical(wait)
+	kept := keptUnits(t, a)
+	if len(kept) != 1 {
+		t.Fatalf("%s keeps %q", a.Name, kept)
+	}
+	if d := differ(loses, variantOf(t, kept[0])); d != "" {
+		t.Errorf("what %s keeps is not what it had: %s", a.Name, d)
+	}
+	if kept := keptUnits(t, b); len(kept) > 0 {
+		t.Errorf("%s won and keeps %q", b.Name, kept)
+	}
+	for _, n := range c.Nodes {
+		out, err := n.Clsync("status")
+		if err != nil || strings.Contains(out, "split brain") {
+			t.Errorf("%s: %v\n%s", n.Name, err, out)
+		}
+	}
+	// It goes on as any other.
+	write(t, a.Path("c1", "rootfs", "after"), "written by who lost\n")
+	c.WaitIdentical(wait)
 }
 
 // A node that makes no versions cannot decide either, and must not say that it has.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/wire"
 )
 
@@ -18,18 +19,20 @@ const (
 	maxKeyName    = 64
 	maxSettings   = 64
 	maxAboutTrees = 1024
+	maxPartners   = 1024
 	maxSetting    = 1 << 10 // bytes of a value
 	shortSetting  = 64      // the same, if the frame would be too large otherwise
 	aboutBytes    = 512 << 10
 )
 
 // About describes a node, for status and for comparing configurations. It is sent at the
-// beginning of a session and whenever it changes. No decision depends on it.
+// beginning of a session and whenever it changes.
 type About struct {
 	Release  string
 	Keys     []string                     // names of the cluster keys it accepts, the one it uses first
 	Settings map[string]string            // that must be the same on all nodes
 	Trees    map[string]map[string]string // such settings of each tree, by tree name
+	Partners []signature.NodeID           // with which it can replicate now; only a node with units says so
 }
 
 // Encode writes an About. A value that is too long ends in a digest of all of it, so that
@@ -44,7 +47,7 @@ func (a About) Encode() []byte {
 
 func (a About) encode(most int) []byte {
 	w := wire.NewWriter()
-	w.Array(4)
+	w.Array(5)
 	w.String(a.Release[:min(len(a.Release), maxRelease)])
 	keys := a.Keys[:min(len(a.Keys), maxKeys)]
 	w.Array(len(keys))
@@ -59,6 +62,11 @@ func (a About) encode(most int) []byte {
 		w.Array(2)
 		writeTree(w, name)
 		writeSettings(w, a.Trees[name], most)
+	}
+	partners := a.Partners[:min(len(a.Partners), maxPartners)]
+	w.Array(len(partners))
+	for _, id := range partners {
+		w.Bytes(id[:])
 	}
 	return w.Frame()
 }
@@ -84,7 +92,7 @@ func shorten(value string, most int) string {
 // DecodeAbout reads an About. It skips fields that a later release has added.
 func DecodeAbout(b []byte) (About, error) {
 	r := wire.NewReader(b)
-	n := r.Array(4 + maxMore)
+	n := r.Array(5 + maxMore)
 	if r.Err() == nil && n < 4 {
 		r.Fail("about of %d", n)
 	}
@@ -101,7 +109,14 @@ func DecodeAbout(b []byte) (About, error) {
 			return About{}, r.Err()
 		}
 	}
-	for range n - 4 {
+	if n > 4 {
+		for range r.Array(maxPartners) {
+			var id signature.NodeID
+			r.Fixed(id[:])
+			a.Partners = append(a.Partners, id)
+		}
+	}
+	for range n - 5 {
 		r.Skip()
 	}
 	return a, r.Err()

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/wire"
 	"github.com/clsync/clsync/transfer/message"
 )
@@ -67,7 +68,8 @@ func TestHelloOfALaterRelease(t *testing.T) {
 func TestAbout(t *testing.T) {
 	a := message.About{
 		Release: "1.2.3", Keys: []string{"3fa9c1d2", "77bb0012"}, Settings: map[string]string{"lease_ttl": `"15s"`},
-		Trees: map[string]map[string]string{"www": {"unit": `"*"`, "ignore": "[]"}, "etc": {}},
+		Trees:    map[string]map[string]string{"www": {"unit": `"*"`, "ignore": "[]"}, "etc": {}},
+		Partners: []signature.NodeID{{1}, {2}},
 	}
 	if got, err := message.DecodeAbout(a.Encode()); err != nil || !reflect.DeepEqual(got, a) {
 		t.Errorf("%+v, %v", got, err)
