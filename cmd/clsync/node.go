@@ -209,8 +209,8 @@ func (d *daemon) reload(ctx context.Context) {
 	d.config = next
 	d.warnIdle()
 	d.level.Set(next.LogLevel)
-	d.log.Info("reloaded", "changed", changes.Live, "added", changes.Added, "removed", changes.Removed)
 	if len(changes.Restart) > 0 {
 		d.log.Warn("restart clsync for these to take effect", "keys", changes.Restart)
 	}
+	d.log.Info("reloaded", "changed", changes.Live, "added", changes.Added, "removed", changes.Removed) // last, since scripts wait for it
 }
