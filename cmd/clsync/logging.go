@@ -86,7 +86,7 @@ func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
 	defer h.out.mu.Unlock()
 	h.out.buf.Reset()
 	if h.out.lost > 0 {
-		gap := slog.NewRecord(r.Time, slog.LevelWarn, "lines are missing here, since the log was not read", 0)
+		gap := slog.NewRecord(r.Time, slog.LevelWarn, "lines are missing here, since they could not be written", 0)
 		gap.Add("lines", h.out.lost)
 		if err := h.out.format(ctx, h.out.plain, gap); err != nil {
 			return err

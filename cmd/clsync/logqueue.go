@@ -24,7 +24,7 @@ type logQueue struct {
 
 type logLine struct {
 	text    []byte
-	written chan struct{}
+	written chan error
 }
 
 // newLogQueue starts a goroutine that writes to w until lines is closed, or the program ends.
@@ -32,25 +32,28 @@ func newLogQueue(w io.Writer) *logQueue {
 	q := &logQueue{lines: make(chan logLine, maxLogLines)}
 	go func() {
 		for l := range q.lines {
-			_, _ = w.Write(l.text) // there is nowhere to report it
+			_, err := w.Write(l.text)
 			q.unwritten.Add(-1)
-			close(l.written)
+			l.written <- err
 		}
 	}()
 	return q
 }
 
-// Write is called by one goroutine at a time.
+// Write is called by one goroutine at a time. It cannot report the error of a line for which it has not waited.
 func (q *logQueue) Write(text []byte) (int, error) {
 	if len(q.lines) == cap(q.lines) {
 		return 0, errLogFull
 	}
-	l := logLine{bytes.Clone(text), make(chan struct{})}
+	l := logLine{bytes.Clone(text), make(chan error, 1)}
 	keepsUp := q.unwritten.Add(1) == 1
 	q.lines <- l
 	if keepsUp {
 		select {
-		case <-l.written:
+		case err := <-l.written:
+			if err != nil {
+				return 0, err
+			}
 		case <-time.After(logWait):
 		}
 	}
