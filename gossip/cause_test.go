@@ -87,7 +87,7 @@ func TestDeadSeedIsLoggedOnceForEachCause(t *testing.T) {
 		for range 10 {
 			for _, said := range []string{"i/o timeout", "no route to host"} {
 				s.note(seed, "", nil, errors.New(said))
-				time.Sleep(30 * time.Second)
+				time.Sleep(s.pace.retryMax) // in virtual time, until the next try
 			}
 		}
 		if strings.Count(log.String(), "\n") != 2 {

@@ -35,7 +35,11 @@ func (n *Node) gossipConfig(c *config.Config, keys trust.Keys) gossip.Config {
 // advertisedHost returns the host that peers are told, for sessions and gossip alike. Empty leaves it to gossip.
 func advertisedHost(c *config.Config) string {
 	if c.Advertise == "" && config.BoundTo(c.Gossip.Listen) == "" {
-		return config.BoundTo(c.Listen)
+		at, err := netip.ParseAddr(config.BoundTo(c.Listen))
+		allowed := len(c.Gossip.CIDRs) == 0 || slices.ContainsFunc(c.Gossip.CIDRs, func(p netip.Prefix) bool { return p.Contains(at) })
+		if err == nil && at.IsGlobalUnicast() && allowed { // else gossip could not be reached there
+			return at.String()
+		}
 	}
 	return host(c.Advertise)
 }

@@ -257,7 +257,7 @@ func (p Peer) withoutContents(now time.Time, listen string) (ps []string) {
 	}
 	if p.NoContentSince != nil && now.Sub(*p.NoContentSince) >= problemAfter {
 		advice := "For advice, run there: clsync status"
-		if upgrade != "" { // and it does not report that
+		if p.About == nil { // its own status does not name the cause
 			_, port, err := net.SplitHostPort(listen)
 			if err != nil {
 				port = listen
