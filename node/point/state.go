@@ -11,6 +11,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/disk"
 )
@@ -49,20 +50,25 @@ func (ps *Points) Save() error {
 // Resume reactivates the units that ran here before a restart, and sets Staged. It is called before
 // the loop starts.
 func (ps *Points) Resume(ctx context.Context) {
+	resume := func(m *Maker) {
+		m.changing.Lock()
+		defer m.changing.Unlock()
+		m.activate(ctx)
+	}
 	for _, p := range ps.tree.Core().Points() {
 		for _, c := range p.Staged {
 			ps.Staged = append(ps.Staged, disk.StagedFile{Batch: root.BatchName(c.Batch), Path: c.Path, Hash: c.Hash})
+		}
+		if p.Run.Running && p.Run.Node == ps.tree.Node.ID() { // even if the unit is empty or gone: only its maker ends the run
+			resume(ps.Maker(unit.Name(p.Run.Unit)))
 		}
 	}
 	if ps.tree.Index().Len() == 0 {
 		return // the first scan notices what runs
 	}
 	for _, u := range ps.tree.UnitNames() {
-		m, f := ps.Maker(u), ps.tree.Core().Following(string(u))
-		if m.frozen || f.Run.Running && f.Run.Node == ps.tree.Node.ID() {
-			m.changing.Lock()
-			m.activate(ctx)
-			m.changing.Unlock()
+		if m := ps.Maker(u); !m.Active() && m.frozen {
+			resume(m)
 		}
 	}
 }
