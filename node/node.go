@@ -31,7 +31,6 @@ type Node struct {
 	log        *slog.Logger
 	name       string
 	id         signature.NodeID
-	program    string // our own binary, for rsync's remote shell and the jail
 	release    string
 	started    time.Time
 	identity   *trust.Identity
@@ -67,10 +66,6 @@ func New(c *config.Config, log *slog.Logger, release string) (*Node, error) {
 		trees: map[string]*slot{}, stopping: map[string]*slot{}, peers: map[signature.NodeID]*peerState{}, refused: refusals{},
 		heard:   map[signature.NodeID]time.Time{},
 		batches: map[string]uint64{}, ballast: make([]byte, ballast),
-	}
-	var err error
-	if n.program, err = os.Executable(); err != nil {
-		return nil, fmt.Errorf("find our own program: %w", err)
 	}
 	if err := os.MkdirAll(c.StateDir, 0o700); err != nil {
 		return nil, fmt.Errorf("make state folder: %w", err)
@@ -112,9 +107,6 @@ func New(c *config.Config, log *slog.Logger, release string) (*Node, error) {
 	n.recallAddresses()
 	return n, nil
 }
-
-// Helper returns the command line that runs a helper verb of our own binary.
-func (n *Node) Helper(verb string) []string { return []string{n.program, verb} }
 
 // stateDir names a folder in the state folder.
 func (n *Node) stateDir(elem ...string) string {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/clock"
@@ -264,7 +265,7 @@ func (x *Exchange) runSender(ctx context.Context, to signature.NodeID, w plan, l
 // runRsync runs the sending rsync of a push. spec says what it sends, and how.
 func (x *Exchange) runRsync(ctx context.Context, to signature.NodeID, push message.Push, spec rsync.SendSpec) (rsync.Result, error) {
 	ours := x.node.Rsync()
-	spec.Binary, spec.Unconfined, spec.Jail, spec.Helper = ours.Path, !ours.Confines(), ours.Jail, x.node.Helper("rsh")
+	spec.Binary, spec.Unconfined, spec.Jail, spec.Helper = ours.Path, !ours.Confines(), ours.Jail, shell.Program
 	spec.Batch, spec.CompareDest, spec.Logger = root.BatchName(push.Batch), compareDest(spec.Lane), x.tree.Log
 	x.RsyncRuns.Add(1)
 	x.tree.Log.Debug("rsync sends", "peer", x.node.PeerName(to), "lane", spec.Lane, "paths", len(spec.Names))

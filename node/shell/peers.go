@@ -17,6 +17,9 @@ import (
 	"github.com/clsync/clsync/transfer/trust"
 )
 
+// Program is the daemon's own program, for its helper verbs. Its file may have been deleted, or replaced by another release.
+const Program = "/proc/self/exe"
+
 // A Node is the daemon as the features see it. It is safe for concurrent use; node.Node
 // documents the methods.
 type Node interface {
@@ -24,7 +27,6 @@ type Node interface {
 	ID() signature.NodeID
 	Config() *config.Config
 	Drained() bool
-	Helper(verb string) []string
 
 	Hub() *session.Hub
 	Registry() *trust.Nodes

@@ -200,7 +200,7 @@ func (sb *Resolver) askPolicy(ctx context.Context, cfg *config.Tree, f verdict.F
 		log.Warn("split brain", "outcome", a.Outcome, "winner", a.Winner, "why", a.Reason)
 		return a
 	}
-	j := hook.Judge{Program: cfg.SplitPolicy.Program, Timeout: time.Duration(cfg.HookTimeout), Cage: &hook.Cage{Helper: sb.tree.Node.Helper("cage"), ReadOnly: readOnlyDirs(sb.tree.Node.Config()), Hidden: []string{sb.tree.Node.Config().RunDir}}}
+	j := hook.Judge{Program: cfg.SplitPolicy.Program, Timeout: time.Duration(cfg.HookTimeout), Cage: &hook.Cage{Helper: []string{shell.Program, "cage"}, ReadOnly: readOnlyDirs(sb.tree.Node.Config()), Hidden: []string{sb.tree.Node.Config().RunDir}}}
 	var err error
 	if cfg.SplitUser != "" {
 		if j.User, err = hook.LookupUser(cfg.SplitUser); err != nil {

@@ -162,7 +162,7 @@ func (r *rogue) push(w message.Want, dir string, argv func([]string) []string, n
 	version, err := rsync.Probe(ctx, "rsync")
 	must(r.t, err)
 	_, err = rsync.Send(ctx, rsync.SendSpec{
-		Binary: version.Path, Helper: []string{cluster.Binary(r.t, false), "rsh"}, Dir: d, Jail: rsync.Off,
+		Binary: version.Path, Helper: cluster.Binary(r.t, false), Dir: d, Jail: rsync.Off,
 		Lane: rsync.Lane(w.Lane), Batch: fmt.Sprintf("b%d", w.Batch), Names: names,
 	}, &lane{r: r, push: message.Push{Tree: w.Tree, Batch: w.Batch, Lane: w.Lane}, argv: argv})
 	return err

@@ -60,7 +60,7 @@ var shared = []string{
 // reports what vanished. --confine-root refuses a name whose parent became a symlink out of
 // root, which rsync would follow if the root user owns it; rsync does not pass that option
 // on. --no-s is short because its long name depends on the version.
-func sendArgs(spec SendSpec, root string) []string {
+func sendArgs(spec SendSpec, root, helper string) []string {
 	argv := append([]string{
 		"-lptgoHAX", "--numeric-ids", "-I", "-0", "--files-from=-", "--no-s",
 		"--no-implied-dirs", "--ignore-missing-args",
@@ -81,7 +81,7 @@ func sendArgs(spec SendSpec, root string) []string {
 	if spec.Lane != LargeReflink && !spec.Dense {
 		argv = append(argv, "-S")
 	}
-	return append(argv, "-e", shellWords(spec.Helper), "./", destination(spec.Batch))
+	return append(argv, "-e", helper+" rsh", "./", destination(spec.Batch))
 }
 
 // destination is a token in the form of a host and a path. No name is resolved:
@@ -231,17 +231,4 @@ func isToken(s string) bool {
 		}
 	}
 	return true
-}
-
-// shellWords quotes a command as rsync's -e takes it: words separated by spaces,
-// quotes around what holds any, a quote in quotes doubled, no backslashes.
-func shellWords(argv []string) string {
-	words := make([]string, len(argv))
-	for i, s := range argv {
-		if s == "" || strings.ContainsAny(s, ` '"`) {
-			s = "'" + strings.ReplaceAll(s, "'", "''") + "'"
-		}
-		words[i] = s
-	}
-	return strings.Join(words, " ")
 }

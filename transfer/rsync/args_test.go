@@ -115,13 +115,6 @@ func TestBatchAndBasisAreTokens(t *testing.T) {
 	}
 }
 
-func TestShellWords(t *testing.T) {
-	got := shellWords([]string{"/opt/my bin/clsync", "rsh", "it's", ""})
-	if want := `'/opt/my bin/clsync' rsh 'it''s' ''`; got != want {
-		t.Errorf("%s", got)
-	}
-}
-
 func TestExitCodes(t *testing.T) {
 	for code, want := range map[int]error{
 		0: nil, 23: nil, 24: nil,

@@ -1,7 +1,9 @@
 package rsync
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -70,7 +72,7 @@ func emptyRoot() (int, error) {
 		return -1, err
 	}
 	defer unix.Close(fs)
-	for _, kv := range [][2]string{{"mode", "0755"}, {"size", "64k"}, {"nr_inodes", "256"}} {
+	for _, kv := range [][2]string{{"mode", "0755"}, {"nr_inodes", "256"}} {
 		if err := unix.FsconfigSetString(fs, kv[0], kv[1]); err != nil {
 			return -1, err
 		}
@@ -111,7 +113,25 @@ func (m jailMount) attach() error {
 		return err
 	}
 	defer unix.Close(at)
-	return unix.MoveMount(int(m.from.Fd()), "", at, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
+	if m.from != nil {
+		err = unix.MoveMount(int(m.from.Fd()), "", at, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
+		if err == nil || m.spare == nil {
+			return err
+		}
+	}
+	return copyProgram(m.spare, m.target)
+}
+
+// copyProgram fills an empty file of the jail's root. No thread forks meanwhile, for the reason that mountPoint gives.
+func copyProgram(from *os.File, target string) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	to, err := os.OpenFile(target, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	return errors.Join(err, to.Chmod(0o555), to.Close())
 }
 
 // mountPoint opens target, and creates it if needed. Inside the tree's mount it exists

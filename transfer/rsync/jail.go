@@ -149,6 +149,7 @@ type jailMount struct {
 	from   *os.File
 	target string
 	file   bool
+	spare  *os.File // a program to copy if it cannot be mounted; from may be nil then
 }
 
 // libraries are where systems keep what a program needs in order to start.
@@ -193,7 +194,7 @@ func senderJail(spec SendSpec) (*jail, error) {
 	if err != nil {
 		return j, err
 	}
-	return j, errors.Join(j.mount(unix.AT_FDCWD, spec.Helper[0], jailedHelper, true, ro),
+	return j, errors.Join(j.mountProgram(spec.Helper, jailedHelper),
 		j.mount(int(spec.Dir.Fd()), "", jailedDir, false, ro|unix.MOUNT_ATTR_NOEXEC))
 }
 
@@ -220,7 +221,18 @@ func (j *jail) mount(at int, path, target string, file bool, attrs uint64) error
 	if err != nil {
 		return fmt.Errorf("clone mount of %s: %w", target, err)
 	}
-	j.mounts = append(j.mounts, jailMount{f, target, file})
+	j.mounts = append(j.mounts, jailMount{from: f, target: target, file: file})
+	return nil
+}
+
+// mountProgram is mount for a program that may have been deleted or replaced while it runs. The kernel mounts no such file.
+func (j *jail) mountProgram(path, target string) error {
+	program, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	from, _ := detach(int(program.Fd()), "", ro) // fails if its file system was unmounted lazily
+	j.mounts = append(j.mounts, jailMount{from: from, target: target, file: true, spare: program})
 	return nil
 }
 
@@ -230,6 +242,7 @@ func (j *jail) close() {
 	}
 	for _, m := range j.mounts {
 		m.from.Close()
+		m.spare.Close() // either may be nil
 	}
 }
 

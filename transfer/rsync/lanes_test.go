@@ -309,18 +309,26 @@ func TestSourceFolderMayBeRenamed(t *testing.T) {
 	}
 }
 
-func TestHelperWithASpaceInItsPath(t *testing.T) {
-	r := newRun(t, Small)
-	dir := filepath.Join(t.TempDir(), "it's my bin")
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		t.Fatal(err)
+// An upgrade replaces the daemon's program while that runs.
+func TestHelperWhoseFileIsGone(t *testing.T) {
+	for _, jail := range []JailMode{Off, Require} {
+		if jail == Require {
+			needRoot(t)
+		}
+		path := filepath.Join(t.TempDir(), "clsync")
+		if out, err := exec.Command("cp", self(t), path).CombinedOutput(); err != nil {
+			t.Fatal(err, string(out))
+		}
+		program, err := os.Open(path)
+		if err = errors.Join(err, os.Remove(path)); err != nil {
+			t.Fatal(err)
+		}
+		defer program.Close()
+		r := newRun(t, Small)
+		r.send.Helper, r.recv.Jail = opened(program), jail
+		r.write("a", "x")
+		r.must()
 	}
-	if err := os.Symlink(self(t), filepath.Join(dir, "clsync")); err != nil {
-		t.Fatal(err)
-	}
-	r.send.Helper = []string{filepath.Join(dir, "clsync"), "rsh"}
-	r.write("a", "x")
-	r.must()
 }
 
 func TestHelperAloneRefuses(t *testing.T) {

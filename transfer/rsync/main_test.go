@@ -139,7 +139,7 @@ func newRun(t testing.TB, lane Lane) *run {
 	if lane == LargeCompare {
 		compare = "../../.."
 	}
-	r.send = SendSpec{Binary: bin, Helper: []string{self(t), "rsh"}, Dir: dir, Lane: lane, Batch: "b17", CompareDest: compare}
+	r.send = SendSpec{Binary: bin, Helper: "/proc/self/exe", Dir: dir, Lane: lane, Batch: "b17", CompareDest: compare}
 	r.recv = ReceiveSpec{
 		Binary: bin, Lane: lane, StagingDir: r.staging, TreeRoot: r.tree,
 		CompareDest: compare, Jail: Off,

@@ -23,8 +23,8 @@ import (
 
 // A SendSpec is one batch to send.
 type SendSpec struct {
-	Binary string   // rsync, as Probe accepted it
-	Helper []string // how to call rsh.Main: {"/usr/bin/clsync", "rsh"}
+	Binary string // rsync, as Probe accepted it
+	Helper string // a program whose verb rsh calls rsh.Main; /proc/self/exe will do
 	// Dir is the folder that Names are relative to, and that no link among them
 	// leads out of. If it is renamed meanwhile, the rest may count as vanished.
 	Dir   *os.File
@@ -48,7 +48,7 @@ type SendSpec struct {
 const MaxList = 64 << 20
 
 func (s SendSpec) check() error {
-	if s.Binary == "" || len(s.Helper) == 0 || s.Dir == nil || len(s.Names) == 0 {
+	if s.Binary == "" || s.Helper == "" || s.Dir == nil || len(s.Names) == 0 {
 		return fmt.Errorf("%w: no program, helper, folder or names", ErrSpec)
 	}
 	if err := checkLane(s.Lane, s.Batch, s.CompareDest); err != nil {
@@ -203,7 +203,7 @@ func (s *sender) noHelper(err error) error {
 }
 
 // startSender starts rsync in the folder, with the list on its standard input and
-// the helper's socket as descriptor 3.
+// the helper's socket as descriptor 3. Without a jail, the helper itself is descriptor 4.
 func startSender(spec SendSpec) (ours *net.UnixConn, p *process, err error) {
 	list, err := nameList(spec.Names)
 	if err != nil {
@@ -215,14 +215,19 @@ func startSender(spec SendSpec) (ours *net.UnixConn, p *process, err error) {
 		return nil, nil, err
 	}
 	defer j.close()
-	dir, root := "", jailedDir
-	if j != nil {
-		spec.Helper = append([]string{jailedHelper}, spec.Helper[1:]...)
-	} else {
+	dir, root, helper := "", jailedDir, jailedHelper
+	var inherited []*os.File
+	if j == nil {
 		dir = opened(spec.Dir)
 		if root, err = os.Readlink(dir); err != nil {
 			return nil, nil, fmt.Errorf("find folder: %w", err)
 		}
+		program, err := os.OpenFile(spec.Helper, unix.O_PATH, 0)
+		if err != nil {
+			return nil, nil, err
+		}
+		defer program.Close()
+		helper, inherited = "/proc/self/fd/4", []*os.File{program}
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0) // a jail has none
 	if err != nil {
@@ -235,11 +240,11 @@ func startSender(spec SendSpec) (ours *net.UnixConn, p *process, err error) {
 	}
 	defer theirs.Close()
 
-	cmd := exec.Command(spec.Binary, sendArgs(spec, root)...)
+	cmd := exec.Command(spec.Binary, sendArgs(spec, root, helper)...)
 	cmd.Dir = dir
 	cmd.Env = environment(rsh.Env + "=3")
 	cmd.Stdin, cmd.Stdout = list, null
-	cmd.ExtraFiles = []*os.File{theirs}
+	cmd.ExtraFiles = append([]*os.File{theirs}, inherited...)
 	p, err = launch(cmd, j)
 	runtime.KeepAlive(spec.Dir)
 	if err != nil {
