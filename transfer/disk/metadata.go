@@ -22,7 +22,10 @@ func setMetadata(root *inspect.Root, pin *os.File, want signature.Metadata) (d m
 	}
 	owned := st.Uid != want.UID || st.Gid != want.GID
 	if owned {
-		if err := unix.Fchownat(int(pin.Fd()), "", int(want.UID), int(want.GID), unix.AT_EMPTY_PATH); err != nil {
+		switch err := unix.Fchownat(int(pin.Fd()), "", int(want.UID), int(want.GID), unix.AT_EMPTY_PATH); {
+		case err == unix.EINVAL:
+			return d, fmt.Errorf("set owner %d:%d: %w; map those IDs into this container, or choose others", want.UID, want.GID, err)
+		case err != nil:
 			return d, fmt.Errorf("set owner %d:%d: %w", want.UID, want.GID, err)
 		}
 	}
