@@ -27,6 +27,9 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 		say("is stopped%s. Nothing is deleted anywhere meanwhile. It goes on by itself as soon as that is mended",
 			because(t.Reason))
 	}
+	if t.RsyncError != "" {
+		say("sends no large files, since rsync does not start (%s). If rsync was removed or replaced, install it, and then: systemctl restart clsync", Escape(t.RsyncError))
+	}
 	if t.Braked > 0 {
 		say("holds back %s made elsewhere, which would take too much of it; all else goes on. Look: clsync brake list %s. If they are meant: clsync brake release %s. If not, to have all back everywhere: clsync brake undo %s",
 			count(int(t.Braked), "deletion"), t.Name, t.Name, t.Name)

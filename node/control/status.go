@@ -140,11 +140,12 @@ type Tree struct {
 	Unreadable    []PathNote  `json:"unreadable"`        // cannot be inspected
 	Queue         int64       `json:"queue"`             // hinted paths not yet inspected
 	FirstMerge    *FirstMerge `json:"first_merge,omitempty"`
-	UnitsFull     bool        `json:"units_full,omitempty"` // a split of a further unit would not be found
-	Incarnations  int         `json:"incarnations"`         // of all nodes, at most signature.MaxActors
-	KeptLost      int64       `json:"kept_lost,omitempty"`  // kept states that somebody deleted with .clsync within the last day
-	Undecided     int64       `json:"undecided"`            // paths with several versions, no verdict yet
-	Local         int64       `json:"local"`                // changed here on a receive-only tree
+	UnitsFull     bool        `json:"units_full,omitempty"`  // a split of a further unit would not be found
+	RsyncError    string      `json:"rsync_error,omitempty"` // why rsync does not start when a peer asks for contents
+	Incarnations  int         `json:"incarnations"`          // of all nodes, at most signature.MaxActors
+	KeptLost      int64       `json:"kept_lost,omitempty"`   // kept states that somebody deleted with .clsync within the last day
+	Undecided     int64       `json:"undecided"`             // paths with several versions, no verdict yet
+	Local         int64       `json:"local"`                 // changed here on a receive-only tree
 	LocalPaths    []PathNote  `json:"local_paths,omitempty"`
 	XattrsDropped []PathNote  `json:"lacking,omitempty"`      // applied without attributes that this disk cannot keep
 	IndexDamage   string      `json:"index_damage,omitempty"` // why the index was rebuilt; set until IndexAside is removed

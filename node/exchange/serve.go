@@ -269,7 +269,13 @@ func (x *Exchange) runRsync(ctx context.Context, to signature.NodeID, push messa
 	spec.Batch, spec.CompareDest, spec.Logger = root.BatchName(push.Batch), compareDest(spec.Lane), x.tree.Log
 	x.RsyncRuns.Add(1)
 	x.tree.Log.Debug("rsync sends", "peer", x.node.PeerName(to), "lane", spec.Lane, "paths", len(spec.Names))
-	return rsync.Send(ctx, spec, &pushConn{ctx: ctx, hub: x.node.Hub(), to: to, push: push})
+	res, err := rsync.Send(ctx, spec, &pushConn{ctx: ctx, hub: x.node.Hub(), to: to, push: push})
+	if res.Started {
+		x.notStarted.Store(nil)
+	} else if err != nil && ctx.Err() == nil {
+		x.notStarted.Store(&startFailure{err, clock.SinceBoot()})
+	}
+	return res, err
 }
 
 const servingPrefix = "serve-"

@@ -72,6 +72,7 @@ func (t *Tree) loopStatus() control.Tree {
 		s.State = control.Scanning
 	}
 	s.Backend, s.BackendReason = t.Scanner.Backend()
+	s.RsyncError = t.Exchange.WhyNoRsync()
 	if _, _, reason := t.Root.State(); reason != nil {
 		s.State, s.Reason = control.Stopped, reason.Error()
 	}

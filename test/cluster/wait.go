@@ -70,6 +70,17 @@ func (c *Cluster) WaitLogged(within time.Duration, n *Node, text string) {
 	})
 }
 
+// WaitProblem waits until a node's status has a problem with a text.
+func (c *Cluster) WaitProblem(within time.Duration, n *Node, text string) {
+	c.t.Helper()
+	c.Until(n.Name+" says: "+text, within, func() string {
+		if all := strings.Join(n.Status().Problems, "\n"); !strings.Contains(all, text) {
+			return "problems: " + all
+		}
+		return ""
+	})
+}
+
 var lostLine = regexp.MustCompile(`msg=lost .*peers="?([a-z ]*)`)
 
 // WaitLost waits until two nodes say that they have lost each other: what they change in

@@ -257,17 +257,6 @@ func (l *leased) fails(n *cluster.Node, words string, args ...string) {
 	}
 }
 
-// complains waits until a problem of a node has these words.
-func (l *leased) complains(n *cluster.Node, words string) {
-	l.t.Helper()
-	l.Until(n.Name+" says: "+words, wait, func() string {
-		if all := strings.Join(n.Status().Problems, "\n"); !strings.Contains(all, words) {
-			return "problems: " + all
-		}
-		return ""
-	})
-}
-
 // problems are those of all nodes that run.
 func (l *leased) problems() (all []string) {
 	for _, n := range l.Nodes {

@@ -29,7 +29,7 @@ func TestStalledNodeHoldsUpNoOther(t *testing.T) {
 	must(t, errors.Join(os.RemoveAll(points), os.Mkdir(points, 0o700))) // no file can replace it
 	l.claim(a, "--wait", "60s")
 	must(t, put(a, "c1/new", "begins the points\n"))
-	l.complains(a, "Tree data is stopped on node c (index cannot be written")
+	l.WaitProblem(wait, a, "Tree data is stopped on node c (index cannot be written")
 
 	out, err := a.Clsync("units", "handover", "c1", "c")
 	if err == nil || strings.Contains(out, "freeze") || !strings.Contains(err.Error(), "c is stalled: index cannot be written") {
@@ -83,7 +83,7 @@ func TestHolderLosesItsDisk_I1_I9(t *testing.T) {
 	l.claim(a, "--wait", "60s")
 	must(t, os.Rename(a.Tree(), a.Tree()+".away"))
 	write(t, filepath.Join(a.Tree()+".away", "c1", "file"), "last\n")
-	l.complains(b, "Tree data is stopped on node a")
+	l.WaitProblem(wait, b, "Tree data is stopped on node a")
 	for _, command := range []string{"units checkpoint c1", "units handover c1 b", "units snapshot c1 s", "units rollback c1 s", "conflicts list"} {
 		l.fails(a, "tree data is stopped on a", strings.Fields(command)...)
 	}
@@ -148,7 +148,7 @@ func holdersDiskHangs(t *testing.T, o cluster.Options, fuse func(*cluster.Node) 
 		}
 		return ""
 	})
-	l.complains(b, "Tree data is stopped on node a")
+	l.WaitProblem(wait, b, "Tree data is stopped on node a")
 	l.fails(a, "tree data is stopped on a", "conflicts", "list")
 	must(t, os.Remove(l.note(a, "runs")))
 	l.says(a, "NOT ALL OF IT", "units", "yield", "c1")

@@ -120,7 +120,7 @@ func TestCheckpointOutlastsScarceRoom_I12(t *testing.T) {
 	write(t, b.Path("..", "filler"), strings.Repeat("f", 62<<20))
 	throttle(t, l.Cluster, "20mbit")
 	save(1)
-	l.complains(b, "not enough space")
+	l.WaitProblem(wait, b, "not enough space")
 	l.says(a, "total", "units", "checkpoint", "c1")
 	l.WaitIdentical(wait)
 }

@@ -27,7 +27,7 @@ func TestOutdatedStandbyIsRefused_I2(t *testing.T) {
 		must(t, os.Remove(l.note(a, "runs")))
 		l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
 		b.Start()
-		l.complains(b, "not enough space")
+		l.WaitProblem(wait, b, "not enough space")
 		l.wouldGet(b)
 		l.refuses(b, "c1 is newer on a", "not enough space", "--outdated")
 	}
@@ -58,7 +58,7 @@ func TestRunOnFullStandbyIsNotMixed_I9(t *testing.T) {
 			l.claim(a, "--wait", "60s")
 			later := strings.Repeat("a", 14<<20)
 			must(t, put(a, "c1/table", later))
-			l.complains(b, "not enough space")
+			l.WaitProblem(wait, b, "not enough space")
 			must(t, os.Remove(l.note(a, "runs")))
 			_, err := a.Clsync("units", "yield", "c1")
 			must(t, err)
@@ -94,7 +94,7 @@ func TestStuckClaimEndsBesideABusyNeighbour_I12(t *testing.T) {
 	must(t, os.Remove(l.note(a, "runs")))
 	l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
 	b.Start()
-	l.complains(b, "clsync brake")
+	l.WaitProblem(wait, b, "clsync brake")
 	l.wouldGet(b)
 	claimed := l.beginClaim(b, "8s") // less than a stuck one takes
 	l.Until("the claim has ended", wait, func() string {
@@ -129,7 +129,7 @@ func TestClaimWaitsForTheRestOfTheNetwork_I2(t *testing.T) {
 	l.claim(a, "--wait", "60s")
 	l.Partition([]int{0}, []int{1}, []int{2})
 	must(t, put(a, "c1/file", "last"))
-	l.complains(b, "no majority")
+	l.WaitProblem(wait, b, "no majority")
 	l.Until("c1 has ended", wait, func() string {
 		if l.noted(a, "ended").IsZero() {
 			return "not yet"
@@ -201,7 +201,7 @@ func TestPartlyLandedCopyIsNamed(t *testing.T) {
 	must(t, put(a, "c1/large", strings.Repeat("l", 14<<20)))
 	must(t, put(a, "c1/small", "small"))
 	l.appears(b, "small", "small")
-	l.complains(b, "not enough space")
+	l.WaitProblem(wait, b, "not enough space")
 	a.Kill9()
 	l.says(b, "may be NOT CONSISTENT", "units", "claim", "c1", "--outdated", "--wait", "60s")
 	l.says(b, "may be NOT CONSISTENT", "units", "history", "c1")
@@ -224,7 +224,7 @@ func TestClaimEndsWhileContentsAreAskedFor_I12(t *testing.T) {
 	must(t, put(b, "c1/file", "lost"))
 	l.claim(a, "--wait", "60s")
 	must(t, put(a, "c1/large", strings.Repeat("l", 14<<20)))
-	l.complains(c, "not enough space")
+	l.WaitProblem(wait, c, "not enough space")
 	b.Start()
 	l.logged(b, "the winner's variant is being made ready")
 	a.Kill9()

@@ -114,7 +114,7 @@ func TestServerIsLeftOut(t *testing.T) {
 	l.says(c, "held here", "units", "hold", "c1")
 	l.claim(a, "--wait", "60s")
 	l.passes(b, 0)
-	l.complains(a, "has left node c out of the last point of unit c1: held by an operator")
+	l.WaitProblem(wait, a, "has left node c out of the last point of unit c1: held by an operator")
 	l.hook("freeze", "exit 1")
 	l.Until("no more points", wait, func() string {
 		if u := l.unit(a); !strings.Contains(u.Behind.Reason, "hook freeze") || l.unit(b).Pending == 0 {
@@ -125,7 +125,7 @@ func TestServerIsLeftOut(t *testing.T) {
 	a.Kill9()
 	l.halt(a)
 	l.says(c, "no longer held", "units", "unhold", "c1")
-	l.complains(b, "behind: a is not connected")
+	l.WaitProblem(wait, b, "behind: a is not connected")
 	l.says(c, "older than that on b", "units", "claim", "c1", "--wait", "60s")
 	if n := l.committed(c); n != 0 {
 		t.Errorf("c starts with %d transactions", n)
@@ -147,7 +147,7 @@ func TestPointsThatFail(t *testing.T) {
 	frozen := l.committed(a)
 	a.Start()
 	l.passes(a, frozen)
-	l.complains(a, "does not fit into freeze_max")
+	l.WaitProblem(wait, a, "does not fit into freeze_max")
 	if n := l.committed(b); n != 0 {
 		t.Errorf("b has %d transactions without a point", n)
 	}
@@ -170,8 +170,8 @@ func TestPointWithoutRoom_I12(t *testing.T) {
 	write(t, l.note(a, "runs"), "")
 	l.passes(a, 0)
 	write(t, a.Path("c1", "large"), strings.Repeat("2", 14<<20))
-	l.complains(b, "clsync conflicts drop snapshot-old/")
-	l.complains(a, "not enough space")
+	l.WaitProblem(wait, b, "clsync conflicts drop snapshot-old/")
+	l.WaitProblem(wait, a, "not enough space")
 	last := l.committed(b)
 	l.says(b, "", "conflicts", "drop", regexp.MustCompile(`snapshot-old/\w+`).FindString(l.says(b, "old", "units", "snapshots", "c1")))
 	l.passes(b, last)
@@ -246,7 +246,7 @@ func TestLoserIsStopped_I8(t *testing.T) {
 		l.passes(n, 5)
 	}
 	l.Heal()
-	l.complains(a, "split brain, not decided")
+	l.WaitProblem(wait, a, "split brain, not decided")
 	// The first two swaps fail, and the third needs a new point.
 	l.hook("before-apply", "! mkdir "+l.state+"/first && ! mkdir "+l.state+"/second")
 	l.says(a, "becomes what it is on a", "units", "resolve", "c1", "--winner", "a")

@@ -20,7 +20,7 @@ func TestNewUnitIsStartedAtOnce_I9(t *testing.T) {
 	l.hook("freeze", "exit 1")
 	write(t, l.note(a, "runs"), "")
 	l.begin(a, b)
-	l.complains(b, "copy of unit c1 that is not consistent")
+	l.WaitProblem(wait, b, "copy of unit c1 that is not consistent")
 	l.hook("freeze", "true")
 	l.Until("b has a point", wait, func() string {
 		if u := l.unit(b); u.Behind.Points != control.PointsFollowed {

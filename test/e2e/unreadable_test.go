@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -70,16 +72,36 @@ func TestFileThatRsyncCannotSendIsLogged(t *testing.T) {
 	c.WaitLogged(wait, a, "rsync cannot send a file")
 }
 
+// The peer only says that contents do not come, and refers to this node.
+func TestRemovedRsyncIsReported_I12(t *testing.T) {
+	t.Parallel()
+	system, err := exec.LookPath("rsync")
+	must(t, err)
+	rsync := filepath.Join(t.TempDir(), "rsync")
+	install := func() { must(t, exec.Command("install", system, rsync).Run()) }
+	install()
+	c := connected(t, cluster.Options{Config: fmt.Sprintf("rsync = %q\n", rsync)})
+	a, b := c.Nodes[0], c.Nodes[1]
+	must(t, os.Remove(rsync))
+	write(t, a.Path("file"), strings.Repeat("x", 2<<20))
+	c.WaitProblem(wait, a, "rsync does not start")
+	install()
+	awaitPath(c, b, "file")
+	if out, err := a.Clsync("status"); err != nil {
+		t.Error(out, err)
+	}
+}
+
 func TestPathTooLongStopsNoPoint_I12(t *testing.T) {
 	t.Parallel()
 	l := newLeased(t, 3, 1, "")
 	a, b := l.Nodes[0], l.Nodes[1]
 	l.claim(a, "--wait", "60s")
 	makeTooLong(t, a)
-	l.complains(a, "file name too long")
+	l.WaitProblem(wait, a, "file name too long")
 	write(t, a.Path("c1/file"), "2\n")
 	l.appears(b, "file", "2\n")
-	l.complains(a, "file name too long")
+	l.WaitProblem(wait, a, "file name too long")
 	l.fails(a, "more than 4095 bytes", "units", "snapshot", "c1", "whole")
 	l.fails(a, "file name too long", "units", "handover", "c1", "b")
 	must(t, os.Remove(l.note(a, "runs")))

@@ -26,6 +26,7 @@ type Result struct {
 	Code   int    // our rsync's exit code; 128 and more: the signal that killed it
 	Stderr string // the end of its stderr, escaped
 
+	Started    bool   // Send only: our rsync got as far as to need the peer
 	PeerCode   int    // Send only: the receiver's exit code, as the peer tells it
 	PeerStderr string // Send only, escaped
 

@@ -109,6 +109,7 @@ func (s *sender) run() error {
 		return s.noHelper(err)
 	}
 	defer h.Close()
+	s.res.Started = true
 	// Set the limits only now, because the helper needs more address space. rsync has not
 	// read from the peer yet.
 	if err := (Limits{}).set(s.p.pid); err != nil && !errors.Is(err, unix.ESRCH) {
