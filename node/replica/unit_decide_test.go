@@ -103,6 +103,33 @@ func TestSplitOfAFormerUnitRests_I8(t *testing.T) {
 	}
 }
 
+// A node with another setting must name the peers' branch, or they ignore its changes there.
+func TestBranchOfAnotherNodesUnitIsNamed_I1(t *testing.T) {
+	branch := signature.Dot{Actor: other, Seq: 4}
+	for _, theyKnowOurs := range []bool{true, false} {
+		b := apart(t)
+		b.cfg.Unit = func(signature.Path) (string, bool) { return "", false }
+		ev := theirs(false)
+		ev.Changeset.Units = []signature.UnitState{{Name: "c", Branch: branch, Whole: true,
+			Verdict: signature.Verdict{Round: 1, Dot: signature.Dot{Actor: other, Seq: 3}, Winner: other.Node, Branch: branch}}}
+		want := signature.Dot{}
+		if ev.Changeset.Known[other] = branch.Seq; theyKnowOurs {
+			ev.Changeset.Known[b.cfg.Self], want = b.seq, branch
+		}
+		b.step(ev)
+		var cs signature.Changeset
+		cs.Add(signature.PathVersions{Path: "c/d/f"})
+		b.units.addStates(&cs, b.known)
+		var named signature.Dot
+		for _, s := range cs.Units {
+			named = s.Branch
+		}
+		if named != want {
+			t.Errorf("they know ours: %v; the branch is %v", theyKnowOurs, named)
+		}
+	}
+}
+
 // The index does not describe the disk of a unit while an apply is under way in it. Other units do not count.
 func TestSplitWaitsForAppliesInItsUnit_I8(t *testing.T) {
 	b := apart(t)

@@ -76,7 +76,8 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 	t.how, t.whole = map[string]mergeMode{}, map[string]map[signature.Path][]signature.Version{}
 	for _, s := range cs.Units {
 		if !us.IsUnit(s.Name) {
-			continue // this node has other units
+			us.followBranch(now, s, cs.Known, fx)
+			continue
 		}
 		if !us.makeRoom(s) {
 			continue
@@ -113,6 +114,28 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 		fx.Save = true
 	}
 	return t
+}
+
+// followBranch notes the branch of what is a unit only elsewhere, as while the setting is being changed. The peers would
+// ignore this node's changes there otherwise, and it theirs once it has that unit too. Changes of its own that have lost must
+// not get into the branch, so the sender has to know them first.
+func (us *unitSet) followBranch(now time.Time, s signature.UnitState, theirs signature.VersionVector, fx *Effects) {
+	if s.Branch.IsZero() || s.Branch != s.Verdict.Branch || !us.makeRoom(s) {
+		return
+	}
+	u := us.ensure(s.Name)
+	for k, d := range u.divergences {
+		if theirs[k.actor] < d.seq {
+			return
+		}
+	}
+	if u.branch == s.Branch || s.Verdict.Compare(u.verdict) < 0 {
+		return
+	}
+	u.mergeVerdict(now, s.Verdict)
+	u.remember(s.Decisions...)
+	u.branch, u.split, fx.Save = s.Branch, signature.Split{}, true
+	clear(u.divergences)
 }
 
 // joinAcrossBranches merges a split of a node on another branch. No branch will bring the two together, and with other
@@ -205,15 +228,17 @@ func (u *splitUnit) mergeSplit(now time.Time, s signature.Split) {
 }
 
 // addStates adds to a changeset the unit states that the receiver does not know, and the branch of
-// each unit that has a path in it. A branch that is new to the receiver is sent whole.
+// each unit that has a path in it. That may be a unit only for the receiver. A branch that is new to the receiver is sent whole.
 func (us *unitSet) addStates(cs *signature.Changeset, known signature.VersionVector) {
 	if len(us.splits) == 0 {
 		return
 	}
-	named := map[string]bool{}
+	named := map[string]bool{wholeTree: cs.Len() > 0}
 	for pv := range cs.All {
-		if name, ok := us.cfg.Unit(pv.Path); ok {
-			named[name] = true
+		for p, ok := pv.Path, true; ok; p, ok = p.Parent() {
+			if us.splits[string(p)] != nil {
+				named[string(p)] = true
+			}
 		}
 	}
 	for _, u := range us.byName {
