@@ -359,8 +359,13 @@ func (o *operator) heal() {
 	o.WaitConnected(wait)
 }
 
+// awaitVoters waits until a voter that has missed a move renews the lease again.
+func (o *operator) awaitVoters() {
+	time.Sleep(time.Until(o.restarted.Add(operatorTTL + operatorTTL/6))) // its last grant has run out by then
+}
+
 func (o *operator) standbyCutOff() {
-	time.Sleep(time.Until(o.restarted.Add(operatorTTL + operatorTTL/6))) // a voter that has missed a move may not renew the lease before
+	o.awaitVoters()
 	n := o.standby()
 	o.cutOff(n)
 	o.work()

@@ -13,7 +13,7 @@ import (
 func firewall(t *testing.T, c *cluster.Cluster, verb string, i, j int) {
 	for from, to := range map[int]int{i: j, j: i} {
 		for _, port := range []string{"sport", "dport"} {
-			must(t, c.Net.IP(from, fmt.Sprintf("rule %s to %s ipproto tcp %s 7370 blackhole", verb, c.Net.Addr(to), port)))
+			must(t, c.Net.IP(from, fmt.Sprintf("rule %s to %s ipproto tcp %s 7370 blackhole", verb, c.Nodes[to].Addr, port)))
 		}
 	}
 }
