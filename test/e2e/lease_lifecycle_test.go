@@ -17,9 +17,12 @@ import (
 // The unit is destroyed and made anew, renamed and renamed back, or replaced by its own copy. Daemons restart in between.
 func TestRandomLifecycles_I2_I9(t *testing.T) {
 	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
-		o := newOperatorOf(t, seed, cluster.Options{Nodes: 3}, []string{"", withoutLeases, withoutPoints}[seed/8%3])
-		o.play([]func(){o.handOver, o.checkpoint, o.rollBack, o.restart, o.reboot,
-			o.recreate, o.recreate, o.destroyInPlace, o.destroyInPlace, o.destroyWhileAway, o.renameAndBack, o.replaceByCopy})
+		o := newOperatorOf(t, seed, cluster.Options{Nodes: 3}, []string{"", withoutLeases, withoutPoints, nested}[seed/8%4])
+		steps := []func(){o.handOver, o.checkpoint, o.rollBack, o.restart, o.reboot, o.recreate, o.destroyInPlace, o.destroyWhileAway, o.renameAndBack, o.replaceByCopy}
+		if !o.noLeases { // otherwise the newest change wins, also a deletion
+			steps = append(steps, o.destroyAfterADeath, o.destroyAfterADeath, o.calmly(o.destroyOnTheDead))
+		}
+		o.play(steps)
 	})
 }
 
@@ -96,6 +99,32 @@ func (o *operator) destroyWhileAway() {
 	must(o.t, os.Mkdir(o.holder.Path(o.name), 0o755))
 	o.up(away)
 	o.startEdited(o.holder)
+}
+
+// destroyAfterADeath lets a dead holder return when its unit is gone, or has been made anew.
+func (o *operator) destroyAfterADeath() {
+	dead := o.crash()
+	o.takeOver()
+	o.stop()
+	o.destroy(o.holder)
+	if o.pause(); o.rnd.IntN(2) == 0 {
+		o.up(dead)
+		o.awaitGone()
+		o.create()
+		return
+	}
+	must(o.t, os.Mkdir(o.holder.Path(o.name), 0o755))
+	o.transact(o.holder)
+	o.up(dead)
+	o.startEdited(o.holder)
+}
+
+// destroyOnTheDead cleans up on a dead holder before its daemon returns. That must not reach the unit that runs.
+func (o *operator) destroyOnTheDead() {
+	dead := o.crash()
+	o.takeOver()
+	o.destroy(dead)
+	o.up(dead)
 }
 
 func (o *operator) renameAndBack() {
