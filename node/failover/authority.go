@@ -206,18 +206,29 @@ func (us *Units) FindAuthority(ctx context.Context, unit string) {
 	})
 }
 
-// awaitAuthor polls until the core was told that it may record. told is what it was told last.
+// awaitAuthor polls until the core was told that it may record. told is what it was told last. A release makes it poll at once,
+// or an edit right after a yield would lose to that lease.
 func (us *Units) awaitAuthor(ctx context.Context, u lease.Unit, told replica.Authority) error {
-	for told != replica.Author {
-		if us.Leases.authority(u).Is != replica.Author {
-			if err := us.Leases.poll(ctx, u); err != nil {
+	for l := us.Leases; told != replica.Author; {
+		var released <-chan struct{}
+		if l.authority(u).Is != replica.Author {
+			if err := l.call(ctx, func(context.Context) { _, released = l.watchGrant(clock.SinceBoot(), u) }); err != nil {
+				return err
+			}
+			if err := l.poll(ctx, u); err != nil {
 				return err
 			}
 		}
-		if us.Leases.authority(u).Is != told {
+		if l.authority(u).Is != told {
 			told = us.PostAuthority(ctx, u.Name)
 		}
-		if told != replica.Author && !shell.Sleep(ctx, pollEvery) {
+		if told == replica.Author {
+			break
+		}
+		select {
+		case <-time.After(pollEvery):
+		case <-released:
+		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}

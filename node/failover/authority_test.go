@@ -99,6 +99,29 @@ func TestFreeUnitIsPolledWhileItIsRecorded_I9(t *testing.T) {
 	}
 }
 
+// Changes lose until the core hears of the release.
+func TestReleaseEndsAForeignLeaseAtOnce_I2(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u, holder := lease.Unit{Tree: "w", Name: "c1"}, signature.NodeID{2}
+		l, loop := loneLeases(t, "a"), &busyLoop{}
+		loop.Replica = replica.New(replica.Config{}, index.NewMemory(), replica.Start{})
+		us := NewUnits(shell.NewTree(loop, shelltest.Node{}, &config.Tree{Name: u.Tree, Lease: true}, slog.New(slog.DiscardHandler)), nil, l, nil)
+		l.calls <- func(context.Context) {
+			l.voter.Answer(clock.SinceBoot(), holder, lease.Ask{Verb: lease.Claim, Unit: u, Epoch: 1, TTL: l.ttl, Members: l.voters})
+		}
+		us.FindAuthority(t.Context(), u.Name)
+		synctest.Wait()
+		before := replica.Authority(loop.told.Load())
+		l.calls <- func(context.Context) {
+			l.vote(clock.SinceBoot(), holder, lease.Ask{Verb: lease.Release, Unit: u, Epoch: 1}, func(lease.Answer) {})
+		}
+		synctest.Wait()
+		if after := replica.Authority(loop.told.Load()); before != replica.Foreign || after != replica.Author {
+			t.Errorf("the core was told %v, then %v", before, after)
+		}
+	})
+}
+
 // Before a unit is scanned, the core hears of the term in which it was changed: after a
 // restart it may not have asked. Simulated with seed 11886298757781075148.
 func TestRecordChangesPostsTheTerm_I9(t *testing.T) {
@@ -125,6 +148,7 @@ func loneLeases(t *testing.T, voters ...string) *Leases {
 	l := &Leases{
 		node: loneNode{}, voters: voters, ttl: 15 * time.Second,
 		calls: make(chan func(context.Context)), polls: map[uint64]*poll{}, waits: map[uint64]leaseWait{}, views: map[lease.Unit]leaseView{},
+		watched: map[lease.Unit]chan struct{}{},
 	}
 	l.voter = lease.NewVoter(clock.SinceBoot()-2*l.ttl, lease.VoterConfig{Self: l.node.ID(), Name: "a", Members: l.voters, TTL: l.ttl},
 		lease.Memory{Known: true, Members: l.voters})

@@ -56,7 +56,7 @@ func TestStandbyWaitsWhileItsVoterKnowsAHolder(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := loneLeases(t, "a", "b", "c")
-				l.ttl, l.watched = 10*time.Minute, map[lease.Unit]chan struct{}{}
+				l.ttl = 10 * time.Minute
 				l.voter = lease.NewVoter(0, lease.VoterConfig{Name: "a", Members: l.voters, TTL: l.ttl}, lease.Memory{Known: true, Members: l.voters})
 				us := NewUnits(shell.NewTree(&endlessLoop{}, shelltest.Node{}, &config.Tree{Name: u.Tree, Lease: true}, slog.New(slog.DiscardHandler)), nil, l, nil)
 				if waited, err := us.AwaitVacancy(t.Context(), "c1"); waited || err != nil {
