@@ -65,7 +65,12 @@ func (us *Units) Names(ctx context.Context) ([]unit.Name, error) {
 // knownNames is Names without reading the tree's disk.
 func (us *Units) knownNames(ctx context.Context) ([]unit.Name, error) {
 	var indexed []unit.Name
-	if err := us.tree.Call(ctx, func() { indexed = us.tree.UnitNames() }); err != nil {
+	if err := us.tree.Call(ctx, func() {
+		indexed = us.tree.UnitNames()
+		for _, name := range us.tree.Core().HeldOrSplit() { // a command must be able to end that
+			indexed = append(indexed, unit.Name(name))
+		}
+	}); err != nil {
 		return nil, err
 	}
 	held := slices.DeleteFunc(us.Leases.heldIn(us.tree.Name), func(u unit.Name) bool { return !us.tree.Config().Units.Names(u) })

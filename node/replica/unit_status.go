@@ -49,6 +49,16 @@ func (c *Core) Undecided(name string) bool {
 	return u != nil && (u.undecided() || u.verdict.Round > 0 && u.verdict.Branch.IsZero())
 }
 
+// HeldOrSplit returns the units that a hold or a split blocks, by name. Their folders may be gone.
+func (c *Core) HeldOrSplit() (names []string) {
+	for _, u := range c.units.byName {
+		if (u.hold || u.unsettled()) && c.IsUnit(u.name) {
+			names = append(names, u.name)
+		}
+	}
+	return names
+}
+
 // Decisions are the latest verdicts over a unit, in their order.
 func (c *Core) Decisions(name string) []signature.Decision {
 	if u := c.units.splits[name]; u != nil {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -160,6 +161,30 @@ func TestRandomUnitSettings_I2_I9(t *testing.T) {
 		}
 		o.play([]func(){o.handOver, o.move, o.rollBack, o.reboot, death, o.switchUnits, o.switchUnits, o.withoutUnits})
 	})
+}
+
+// The commands that status advises must still know a unit that has been deleted everywhere.
+func TestDeletedUnitIsResolved_I8(t *testing.T) {
+	t.Parallel()
+	c := withUnits(t, cluster.Options{TreeConfig: "on_split_brain = \"manual\"\n"})
+	a := c.Nodes[0]
+	run := func(args ...string) {
+		_, err := a.Clsync(append([]string{"units"}, args...)...)
+		must(t, err)
+	}
+	run("hold", "c2")
+	splitUnits(t, c, []string{"c3"})
+	c.WaitProblem(wait, a, "units resolve c3")
+	for _, n := range c.Nodes {
+		must(t, errors.Join(os.RemoveAll(n.Path("c2")), os.RemoveAll(n.Path("c3"))))
+	}
+	write(t, a.Path("c1", "later"), "than the deletions")
+	awaitPath(c, c.Nodes[1], "c1/later")
+	c.WaitAtRest(wait)
+	run("unhold", "c2")
+	run("resolve", "c3", "--winner", a.Name)
+	c.Until("all are well", wait, func() string { return strings.Join(append(a.Status().Problems, c.Nodes[1].Status().Problems...), "; ") })
+	c.WaitIdentical(wait)
 }
 
 // A server is added to a cluster that has had a split, and its operator forgets the setting unit at first.
