@@ -19,7 +19,6 @@ import (
 	"github.com/clsync/clsync/node/scan"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/message"
 	"github.com/clsync/clsync/transfer/rsync"
 	"github.com/clsync/clsync/transfer/session"
@@ -52,7 +51,7 @@ type Exchange struct {
 	partials       partials
 	outrun         outrunFiles
 	brokeOff       atomic.Int64 // when a patch file last broke off, in Unix nanoseconds
-	notStarted     atomic.Pointer[startFailure]
+	notStarted     startFailures
 
 	Batches                            Batches
 	ContentsSent, BytesSent, RsyncRuns atomic.Int64
@@ -67,23 +66,6 @@ func New(n Node, t *shell.Tree, dk *root.Disk, kept *keep.Store, sc *scan.Scanne
 type Rsync struct {
 	rsync.Version
 	Jail rsync.JailMode // Require or Off
-}
-
-// A startFailure is why the last sending rsync did not start.
-type startFailure struct {
-	err error
-	at  time.Duration // since boot
-}
-
-// startFailureLasts is longer than a peer waits before it asks again.
-const startFailureLasts = 15 * time.Second
-
-// WhyNoRsync says why rsync does not start while peers ask for contents. They cannot know the cause.
-func (x *Exchange) WhyNoRsync() string {
-	if f := x.notStarted.Load(); f != nil && clock.SinceBoot()-f.at < startFailureLasts {
-		return f.err.Error()
-	}
-	return ""
 }
 
 // slowestRate is the lowest average rate of a transfer, in bytes a second. Without it a peer could

@@ -271,9 +271,9 @@ func (x *Exchange) runRsync(ctx context.Context, to signature.NodeID, push messa
 	x.tree.Log.Debug("rsync sends", "peer", x.node.PeerName(to), "lane", spec.Lane, "paths", len(spec.Names))
 	res, err := rsync.Send(ctx, spec, &pushConn{ctx: ctx, hub: x.node.Hub(), to: to, push: push})
 	if res.Started {
-		x.notStarted.Store(nil)
+		x.notStarted.reset()
 	} else if err != nil && ctx.Err() == nil {
-		x.notStarted.Store(&startFailure{err, clock.SinceBoot()})
+		x.notStarted.add(clock.SinceBoot(), err)
 	}
 	return res, err
 }
