@@ -88,7 +88,7 @@ type operator struct {
 	neighbour *operator      // of a second unit, if there is one
 	snapshots []takenSnapshot
 	taken     int       // snapshots, also those that are gone
-	restarted time.Time // a daemon, lately
+	restarted time.Time // a daemon, or when a voter may have last missed a move
 	noPoints  bool      // a copy may show no moment of the unit
 	noLeases  bool
 }
