@@ -240,7 +240,9 @@ func (o *operator) switchUnits() {
 	if o.name == "." {
 		pattern, name = "*", "c1"
 	}
-	o.reconfigure(func(config string) string { return unitLine.ReplaceAllString(config, fmt.Sprintf("unit = %q", pattern)) })
+	o.reconfigure(func(config string) string {
+		return unitLine.ReplaceAllString(config, fmt.Sprintf("unit = %q", pattern))
+	})
 	n := pick(o.rnd, o.servers)
 	o.name, o.snapshots = name, nil
 	must(o.t, os.MkdirAll(n.Path(name), 0o755))
