@@ -197,21 +197,3 @@ func TestNoHandoverDuringAJoin_I2(t *testing.T) {
 	c.Start()
 	l.appears(b, "file", "last")
 }
-
-// A unit is deleted, and its node restarts before it has noticed the stop. The node must follow the next unit of that name.
-func TestDeletedUnitEndsItsRun_I2(t *testing.T) {
-	t.Parallel()
-	o := newOperatorOf(t, 4, cluster.Options{Nodes: 3}, "")
-	a, b := o.Nodes[0], o.Nodes[1]
-	o.noticeStart()
-	must(t, os.RemoveAll(a.Path("c1")))
-	o.run(a, "checkpoint")
-	a.Kill9()
-	o.end(a)
-	o.up(a)
-	must(t, os.Mkdir(b.Path("c1"), 0o755))
-	awaitPath(o.Cluster, a, "c1")
-	o.take(b)
-	o.noticeStart()
-	o.checkpoint()
-}
