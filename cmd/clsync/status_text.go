@@ -120,7 +120,7 @@ func treeTable(b *strings.Builder, s control.Status) {
 			state = "STOPPED"
 		}
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%d\t%s\t%d\t%d\t%d\t%s\t%s", t.Name, state, t.Files,
-			amount(t.Pending, t.PendingBytes), len(t.Blocked), t.Busy, t.Queue, or(t.Backend, "-"), t.Path))
+			amount(t.Pending, t.PendingBytes), control.Total(t.Blocked, t.Unlisted.Blocked), t.Busy, t.Queue, or(t.Backend, "-"), t.Path))
 	}
 	table(b, "TREE\tSTATE\tPATHS\tPENDING\tBLOCKED\tBUSY\tQUEUE\tMONITOR\tFOLDER", rows)
 }
@@ -145,23 +145,36 @@ func lagTable(b *strings.Builder, s control.Status) {
 	table(b, "TREE\tPEER\tLACKS", rows)
 }
 
-// maxPrinted is how many paths of a list are printed; the rest is in --json.
+// maxPrinted is how many paths of a list are printed; --json has more.
 const maxPrinted = 10
 
 // pathNotes prints the paths that need attention, by tree and reason.
 func pathNotes(b *strings.Builder, s control.Status) {
 	for _, t := range s.Trees {
 		for _, list := range []struct {
-			what  string
-			paths []control.PathNote
-		}{{"cannot be applied", t.Blocked}, {"no connected node has the content", t.Missing}, {"changed elsewhere, and waits", t.Open}, {"cannot be read", t.Unreadable}, {"being read", t.Reading}, {"changed here, kept and not sent", t.LocalPaths}, {"applied without some attributes", t.XattrsDropped}, {"immutable or append-only here and not elsewhere", t.Flagged}, {"mounts and snapshots, which are not replicated", t.Mounts}, {"another node has other versions", t.Disputed}, {"content changed by the disk itself", t.Rotten}} {
+			what     string
+			paths    []control.PathNote
+			unlisted int64
+		}{
+			{"cannot be applied", t.Blocked, t.Unlisted.Blocked},
+			{"no connected node has the content", t.Missing, t.Unlisted.Missing},
+			{"changed elsewhere, and waits", t.Open, t.Unlisted.Open},
+			{"cannot be read", t.Unreadable, t.Unlisted.Unreadable},
+			{"being read", t.Reading, 0},
+			{"changed here, kept and not sent", t.LocalPaths, t.Unlisted.LocalPaths},
+			{"applied without some attributes", t.XattrsDropped, t.Unlisted.XattrsDropped},
+			{"immutable or append-only here and not elsewhere", t.Flagged, t.Unlisted.Flagged},
+			{"mounts and snapshots, which are not replicated", t.Mounts, t.Unlisted.Mounts},
+			{"another node has other versions", t.Disputed, t.Unlisted.Disputed},
+			{"content changed by the disk itself", t.Rotten, t.Unlisted.Rotten},
+		} {
 			if len(list.paths) == 0 {
 				continue
 			}
 			fmt.Fprintf(b, "\nTree %s, %s:\n", t.Name, list.what)
 			for i, p := range list.paths {
 				if i == maxPrinted {
-					fmt.Fprintf(b, "  and %d more; see: clsync status --json\n", len(list.paths)-maxPrinted)
+					fmt.Fprintf(b, "  and %d more; see: clsync status --json\n", control.Total(list.paths, list.unlisted)-maxPrinted)
 					break
 				}
 				if p.Since.IsZero() {

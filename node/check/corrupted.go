@@ -99,14 +99,14 @@ func (ck *Checker) RecogniseRot(results []replica.InspectResult) {
 }
 
 // Corrupted lists the corrupted files that have not changed since. It runs in the loop.
-func (ck *Checker) Corrupted(max int) (notes []control.PathNote) {
+func (ck *Checker) Corrupted() (notes []control.PathNote) {
 	s := &ck.scrub
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.state.Rotten {
 		f := &s.state.Rotten[i]
 		r, ok := ck.tree.Index().Get(signature.Path(f.Path))
-		if f.stale = !ok || !f.matches(r); !f.stale && len(notes) < max {
+		if f.stale = !ok || !f.matches(r); !f.stale {
 			notes = append(notes, control.PathNote{Path: string(f.Path), Reason: f.Why, Since: f.Since})
 		}
 	}

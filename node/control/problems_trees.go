@@ -50,6 +50,9 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 		say("does not apply anything into unit %s: %s. Look: clsync units show %s. To decide it: clsync units resolve %s --winner NODE. To lift an operator's hold: clsync units unhold %s",
 			unit, u.Reason, in(u.Path), in(u.Path), in(u.Path))
 	}
+	if n := t.Unlisted.BlockedUnits; n > 0 {
+		say("has %s into which nothing is applied. Look: clsync units list", count(int(n), "more unit"))
+	}
 	for _, b := range t.Behind {
 		for _, p := range b.problems() {
 			say("%s", p)
@@ -65,6 +68,9 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 			say("has had unit %s running here%s, and %s: another node may run it as well. Where it is to run: clsync units claim %s. End it everywhere else. The script that starts it must claim it first", unit, lasting(now, u.Since), u.Reason, in(u.Path))
 		}
 	}
+	if n := t.Unlisted.Unleased; n > 0 {
+		say("has %s running here without a lease. Look: clsync units list", count(int(n), "more unit"))
+	}
 	if t.IndexDamage != "" {
 		say("had a damaged index (%s). It was rebuilt from the disk, and nothing was deleted. Check the disk that %s is on (dmesg, smartctl), then remove that file",
 			t.IndexDamage, Escape(t.IndexAside))
@@ -73,26 +79,26 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 		say("has lost its index and learns from the others before it sends anything: not heard yet %s. Start %s; if gone for good: clsync nodes remove; to go on without: clsync join --alone %s",
 			Escape(strings.Join(t.Joining, ", ")), count(n, "node"), t.Name)
 	}
-	if n := len(t.Blocked); n > 0 {
+	if n := Total(t.Blocked, t.Unlisted.Blocked); n > 0 {
 		say("has %s that cannot land here, the first %s: %s. All else goes on; clsync retries", count(n, "path"), Escape(t.Blocked[0].Path), t.Blocked[0].Reason)
 	}
-	if n := len(t.Missing); n > 0 {
+	if n := Total(t.Missing, t.Unlisted.Missing); n > 0 {
 		say("waits for %s whose content no connected node has, the first %s: %s. It is applied once a node that has it is back. If it is gone for good: clsync missing %s", count(n, "path"), Escape(t.Missing[0].Path), t.Missing[0].Reason, t.Name)
 	}
-	if n := len(t.Unreadable); n > 0 {
+	if n := Total(t.Unreadable, t.Unlisted.Unreadable); n > 0 {
 		say("has %s that cannot be read, so that changes there are not sent, the first %s: %s", count(n, "path"), Escape(t.Unreadable[0].Path), t.Unreadable[0].Reason)
 	}
-	if n := len(t.XattrsDropped); n > 0 {
+	if n := Total(t.XattrsDropped, t.Unlisted.XattrsDropped); n > 0 {
 		say("has %s whose attributes the file system of %s does not keep, the first %s. The others keep them; use ext4, xfs or btrfs here, or on ZFS set acltype=posix and xattr=sa", count(n, "path"), Escape(t.Path), Escape(t.XattrsDropped[0].Path))
 	}
-	if n := len(t.Disputed); n > 0 {
+	if n := Total(t.Disputed, t.Unlisted.Disputed); n > 0 {
 		say("has %s on which two nodes disagree although neither has newer data, the first %s: %s. A node was cloned or restored, or this is a bug: please report it", count(n, "path"), Escape(t.Disputed[0].Path), t.Disputed[0].Reason)
 	}
-	if n := len(t.Rotten); n > 0 {
+	if n := Total(t.Rotten, t.Unlisted.Rotten); n > 0 {
 		say("has %s whose content its disk has changed by itself or cannot read, the first %s. It goes to no other node. Check the disk (dmesg, smartctl). To restore it from a node that has it: clsync repair %s PATH. If it is right as it is (written through a mapping, or just before a power cut): touch it", count(n, "file"), Escape(t.Rotten[0].Path), t.Name)
 	}
 	if n := countStuck(now, t.Writing); n > 0 {
-		say("waits for %s that some program here keeps writing, the first %s. What is changed is sent when that pauses", count(n, "path"), Escape(t.Writing[0].Path))
+		say("waits for %s that some program here keeps writing, the first %s. What is changed is sent when that pauses", stuckText(n, t.Writing, t.Unlisted.Writing), Escape(t.Writing[0].Path))
 	}
 	if countStuck(now, t.Reading) > 0 {
 		f := t.Reading[0]
@@ -100,7 +106,7 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 			Escape(f.Path), f.Reason, lasting(now, f.Since))
 	}
 	if n := countStuck(now, t.Open); n > 0 {
-		say("has %s that cannot take what was changed elsewhere, the first %s: %s. The change is applied once the file is closed. Let each node write a file of its own", count(n, "path"), Escape(t.Open[0].Path), t.Open[0].Reason)
+		say("has %s that cannot take what was changed elsewhere, the first %s: %s. The change is applied once the file is closed. Let each node write a file of its own", stuckText(n, t.Open, t.Unlisted.Open), Escape(t.Open[0].Path), t.Open[0].Reason)
 	}
 	for _, l := range t.Peers {
 		if l.Connected && l.Braked > 0 {
@@ -124,6 +130,14 @@ func countStuck(now time.Time, all []PathNote) (n int) {
 		}
 	}
 	return n
+}
+
+// stuckText says that n paths of a list are stuck. The age of the unlisted ones is not known.
+func stuckText(n int, listed []PathNote, unlisted int64) string {
+	if n == len(listed) && unlisted > 0 {
+		return "at least " + count(n, "path")
+	}
+	return count(n, "path")
 }
 
 // intervalWithoutPoints is the lag allowed to a unit that has no point interval.

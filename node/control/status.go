@@ -163,9 +163,30 @@ type Tree struct {
 	BrakedSince   *time.Time  `json:"braked_since,omitempty"`
 	Scrub         *Scrub      `json:"scrub,omitempty"`
 	Rotten        []PathNote  `json:"rotten,omitempty"` // files that the disk has corrupted
+	Unlisted      Unlisted    `json:"unlisted,omitzero"`
 	Counters      Counters    `json:"counters"`
 	Peers         []Lag       `json:"peers"`
 }
+
+// Unlisted counts what the lists of a Tree with the same names leave out.
+type Unlisted struct {
+	Blocked       int64 `json:"blocked,omitempty"`
+	Missing       int64 `json:"missing,omitempty"`
+	Writing       int64 `json:"writing,omitempty"`
+	Open          int64 `json:"open,omitempty"`
+	Unreadable    int64 `json:"unreadable,omitempty"`
+	LocalPaths    int64 `json:"local_paths,omitempty"`
+	XattrsDropped int64 `json:"lacking,omitempty"`
+	Flagged       int64 `json:"flagged,omitempty"`
+	Mounts        int64 `json:"mounts,omitempty"`
+	Disputed      int64 `json:"disputed,omitempty"`
+	BlockedUnits  int64 `json:"held,omitempty"`
+	Unleased      int64 `json:"unleased,omitempty"`
+	Rotten        int64 `json:"rotten,omitempty"`
+}
+
+// Total counts a list of a Tree with what it leaves out.
+func Total(listed []PathNote, unlisted int64) int { return len(listed) + int(unlisted) }
 
 // A Scrub is the progress of the periodic read of all contents, which finds silent corruption.
 type Scrub struct {

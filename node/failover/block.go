@@ -230,5 +230,5 @@ func (us *Units) Unleased(busy func(unit.Name) bool) (all []control.PathNote) {
 		}
 	}
 	slices.SortFunc(all, func(a, b control.PathNote) int { return strings.Compare(a.Path, b.Path) })
-	return all[:min(len(all), shell.MaxListed)]
+	return all
 }

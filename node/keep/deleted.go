@@ -58,7 +58,7 @@ func (st *Store) ExpireSpared(ctx context.Context) (left bool) {
 		pulled, mayUndo, needed := false, false, int64(0)
 		err := st.tree.Call(ctx, func() {
 			core := st.tree.Core()
-			if pulled, mayUndo = core.Braked().Paths > 0, core.MayUndo(); len(core.Stuck(1)) > 0 {
+			if pulled, mayUndo = core.Braked().Paths > 0, core.MayUndo(); len(core.Stuck()) > 0 {
 				needed = root.Space(core.State().PendingBytes)
 			}
 		})

@@ -83,7 +83,7 @@ func (ps *Points) AllBehind(now time.Time) (all []control.Behind) {
 			names = append(names, unit.Name(p.Run.Unit))
 		}
 	}
-	for _, s := range ps.tree.Core().Stuck(shell.MaxListed) {
+	for _, s := range ps.tree.Core().Stuck() {
 		if u, ok := ps.tree.Config().Units.Of(s.Path); ok && s.Busy && s.Unreadable {
 			names = append(names, u)
 		}

@@ -49,7 +49,7 @@ func TestSpoilt(t *testing.T) {
 			t.Errorf("%s is offered to others", p)
 		}
 	}
-	if l := c.Local(10); len(l) > 0 {
+	if l := c.Local(); len(l) > 0 {
 		t.Errorf("told of as changed by a user, and made a version of once that may be: %v", l)
 	}
 	if l := c.Applied(); l[other] != 0 {

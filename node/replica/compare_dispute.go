@@ -56,13 +56,11 @@ func (co *comparer) dispute(now time.Time, from signature.NodeID, p signature.Pa
 	fx.Notices = append(fx.Notices, Notice{Kind: NoticeAlarm, Path: p, Peer: from, Text: d.Text, Own: v.Dot.Actor == co.cfg.Self})
 }
 
-// Disputes lists the disputed paths, at most max of them.
-func (c *Core) Disputes(max int) []Dispute {
+// Disputes lists the disputed paths, in order.
+func (c *Core) Disputes() []Dispute {
 	var all []Dispute
 	for _, p := range slices.Sorted(maps.Keys(c.comparer.disputes)) {
-		if len(all) < max {
-			all = append(all, c.comparer.disputes[p])
-		}
+		all = append(all, c.comparer.disputes[p])
 	}
 	return all
 }

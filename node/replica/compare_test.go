@@ -182,7 +182,7 @@ func TestEqualKnowledgeDifferentListings_I2_I11(t *testing.T) {
 		t.Errorf("A lists %q for what B does not list", got)
 	}
 	for i, c := range d.core {
-		if ds := c.Disputes(9); len(ds) != 2 || ds[0].Path != "only" || ds[1].Path != "p" || ds[1].Peer != d.node[1-i] {
+		if ds := c.Disputes(); len(ds) != 2 || ds[0].Path != "only" || ds[1].Path != "p" || ds[1].Peer != d.node[1-i] {
 			t.Errorf("side %d reports %+v", i, ds)
 		}
 	}
@@ -207,7 +207,7 @@ func TestEqualKnowledgeDifferentListings_I2_I11(t *testing.T) {
 	d.wantSame("p", dot(10))
 	d.wantSame("only", dot(11))
 	for i, c := range d.core {
-		if ds := c.Disputes(9); len(ds) != 0 {
+		if ds := c.Disputes(); len(ds) != 0 {
 			t.Errorf("side %d still reports %+v", i, ds)
 		}
 	}

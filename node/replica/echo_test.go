@@ -452,8 +452,8 @@ func TestNothingBeneathWhatCannotBeRead(t *testing.T) {
 	if n := b.Counters().Inspections; n > 100 {
 		t.Errorf("%d looks in a minute", n)
 	}
-	if n := len(b.Stuck(10)); n != 3 {
-		t.Errorf("stuck are %+v", b.Stuck(10))
+	if n := len(b.Stuck()); n != 3 {
+		t.Errorf("stuck are %+v", b.Stuck())
 	}
 	b.put("d", folder, 7, 1)
 	b.wait(30 * time.Second)

@@ -51,7 +51,7 @@ func TestStagedBasisMakesRoom_I12(t *testing.T) {
 	b, first := withBasis(t)
 	full := FetchedItem{Outcome: Failed, Err: errors.New("no room")}
 	isStuck := func() bool {
-		return slices.ContainsFunc(b.Stuck(9), func(s Stuck) bool { return s.Why == NotReceived })
+		return slices.ContainsFunc(b.Stuck(), func(s Stuck) bool { return s.Why == NotReceived })
 	}
 	if b.fetchEnds(full); isStuck() || b.fetcher.batchUse[first.Batch] > 0 {
 		t.Errorf("stuck: %v; in staging: %v", isStuck(), b.fetcher.batchUse)

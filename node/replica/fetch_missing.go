@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"iter"
 	"maps"
 	"time"
 
@@ -167,24 +168,38 @@ func splitByContent(versions []signature.Version, h signature.Hash) (missing, re
 	return missing, rest
 }
 
-// Missing lists paths that wait for a missing content, in order, and at most max.
-func (c *Core) Missing(now time.Time, max int) (all []Missing) {
-	from := maps.Keys(c.fetcher.refusals)
-	if len(c.peers.connected) == 0 { // there are no refusals to go by
-		from = func(yield func(signature.Path) bool) {
-			for p := range c.pending.all {
-				if !yield(p) {
-					return
-				}
+// mayBeMissing yields the paths that Missing has to check.
+func (c *Core) mayBeMissing() iter.Seq[signature.Path] {
+	if len(c.peers.connected) > 0 {
+		return maps.Keys(c.fetcher.refusals)
+	}
+	return func(yield func(signature.Path) bool) { // there are no refusals to go by
+		for p := range c.pending.all {
+			if !yield(p) {
+				return
 			}
-			for p := range c.conflicts.open {
-				if c.pending.all[p] == nil && !yield(p) {
-					return
-				}
+		}
+		for p := range c.conflicts.open {
+			if c.pending.all[p] == nil && !yield(p) {
+				return
 			}
 		}
 	}
-	paths, _ := firstOf(from, min(max, len(c.fetcher.refusals)+len(c.pending.all)+len(c.conflicts.open)), func(p signature.Path) bool {
+}
+
+// CountMissing counts the paths that wait for a missing content.
+func (c *Core) CountMissing(now time.Time) (n int) {
+	for p := range c.mayBeMissing() {
+		if _, _, is := c.fetcher.missing(now, p); is {
+			n++
+		}
+	}
+	return n
+}
+
+// Missing lists them in order, at most max.
+func (c *Core) Missing(now time.Time, max int) (all []Missing) {
+	paths, _ := firstOf(c.mayBeMissing(), min(max, len(c.fetcher.refusals)+len(c.pending.all)+len(c.conflicts.open)), func(p signature.Path) bool {
 		_, _, is := c.fetcher.missing(now, p)
 		return is
 	})

@@ -98,12 +98,12 @@ func TestWhyItCannotBeReceivedStays_I12(t *testing.T) {
 		return NotHere
 	}
 	b.serve(ev, 2*time.Minute, 20*time.Millisecond, serves)
-	if all := b.Stuck(10); len(all) != 1 || all[0].Err == nil || all[0].Since.Sub(began) > time.Second || tries > 15 {
+	if all := b.Stuck(); len(all) != 1 || all[0].Err == nil || all[0].Since.Sub(began) > time.Second || tries > 15 {
 		t.Errorf("stuck: %+v, after %d tries", all, tries)
 	}
 	has = false
 	b.serve(Tick{}, time.Minute, 20*time.Millisecond, serves)
-	if all := b.Stuck(10); len(all) != 0 {
+	if all := b.Stuck(); len(all) != 0 {
 		t.Errorf("nobody has it, and it is stuck: %+v", all)
 	}
 }

@@ -77,8 +77,8 @@ func TestPatternsForFolders(t *testing.T) {
 			if !slices.Equal(got, tt.want) {
 				t.Errorf("listed are %q, want %q", got, tt.want)
 			}
-			if s := c.State(); s.Dirty+s.Inspecting+s.Vanished > 0 || len(c.Stuck(10)) > 0 {
-				t.Errorf("not at rest: %+v, %+v", s, c.Stuck(10))
+			if s := c.State(); s.Dirty+s.Inspecting+s.Vanished > 0 || len(c.Stuck()) > 0 {
+				t.Errorf("not at rest: %+v, %+v", s, c.Stuck())
 			}
 		})
 	}

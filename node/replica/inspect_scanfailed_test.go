@@ -26,7 +26,7 @@ func TestFailedScanIsReportedAndRepeated_I1(t *testing.T) {
 	for range 8 {
 		b.scans = nil
 		b.wait(21 * time.Second)
-		if stuck := b.Stuck(2); len(stuck) != 1 || stuck[0].Path != "d" || !stuck[0].Unreadable || !slices.Equal(b.scans, []signature.Path{"d"}) {
+		if stuck := b.Stuck(); len(stuck) != 1 || stuck[0].Path != "d" || !stuck[0].Unreadable || !slices.Equal(b.scans, []signature.Path{"d"}) {
 			t.Fatalf("reports %+v, and scans %q", stuck, b.scans)
 		}
 		b.step(ScanDone{Path: "d", Errors: []ScanError{{"d", errIO}}})
@@ -34,8 +34,8 @@ func TestFailedScanIsReportedAndRepeated_I1(t *testing.T) {
 	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
 	b.scanned()
 	b.scans = nil
-	if b.wait(time.Minute); len(b.Stuck(1))+len(b.scans) > 0 {
-		t.Errorf("after a scan that got through, reports %+v, and scans %q", b.Stuck(1), b.scans)
+	if b.wait(time.Minute); len(b.Stuck())+len(b.scans) > 0 {
+		t.Errorf("after a scan that got through, reports %+v, and scans %q", b.Stuck(), b.scans)
 	}
 }
 

@@ -58,7 +58,7 @@ func TestVeryManyPathsThatAreTooLong_I12(t *testing.T) {
 	}
 	b.step(Hinted{Paths: all, Now: true})
 	b.wait(time.Minute)
-	if stuck := len(b.Stuck(len(all))); stuck != maxTooLong || len(b.inspector.hints) > maxTooLong || slices.Contains(b.scans, "") {
+	if stuck := len(b.Stuck()); stuck != maxTooLong || len(b.inspector.hints) > maxTooLong || slices.Contains(b.scans, "") {
 		t.Errorf("%d are reported, %d have hints; scans: %d", stuck, len(b.inspector.hints), len(b.scans))
 	}
 	for _, p := range all[:maxTooLong] {

@@ -165,7 +165,7 @@ func TestOrdinaryCutEmptiesNothing_I6(t *testing.T) {
 			t.Fatalf("%s lists %v, want %v", p, r.Versions, v)
 		}
 	}
-	if ds := f.core.Disputes(1000); len(ds) != 100 || len(f.said) != 100 || f.said[0].Kind != NoticeAlarm || f.said[0].Peer != f.peer.Node {
+	if ds := f.core.Disputes(); len(ds) != 100 || len(f.said) != 100 || f.said[0].Kind != NoticeAlarm || f.said[0].Peer != f.peer.Node {
 		t.Errorf("%d disputes, %d notices", len(ds), len(f.said))
 	}
 }

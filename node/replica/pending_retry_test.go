@@ -66,7 +66,7 @@ func TestReceiveOnlyFolderComesBack(t *testing.T) {
 			fx = c.Step(now, Tick{})
 		}
 	}
-	if got := c.Local(10); len(got) != 3 {
+	if got := c.Local(); len(got) != 3 {
 		t.Fatalf("changed here: %v", got)
 	}
 	link.Target = "two"
@@ -92,13 +92,13 @@ func TestIgnoredIsNotStuck(t *testing.T) {
 		ev.Results = append(ev.Results, InspectResult{Task: task, Found: signature.Inspection{Path: task.Path, Err: errors.New("denied")}})
 	}
 	c.Step(now, ev)
-	if got := c.Stuck(10); len(got) != 2 {
+	if got := c.Stuck(); len(got) != 2 {
 		t.Fatalf("stuck: %+v", got)
 	}
 	ignored = true
 	c.Step(now, Rules{})
 	c.Step(now.Add(time.Minute), Tick{})
-	if got := c.Stuck(10); len(got) != 0 {
+	if got := c.Stuck(); len(got) != 0 {
 		t.Errorf("stuck: %+v", got)
 	}
 }
@@ -196,8 +196,8 @@ func TestMountIsNotStuck(t *testing.T) {
 			now = now.Add(time.Minute)
 			step(Hinted{Paths: []signature.Path{"up"}})
 		}
-		if got, _ := c.StatusOf(now, "up"); got != of.want || len(c.Stuck(10)) > 0 != (of.want == CannotApply) {
-			t.Errorf("over %s: status %d, stuck %+v", hidden, got, c.Stuck(10))
+		if got, _ := c.StatusOf(now, "up"); got != of.want || len(c.Stuck()) > 0 != (of.want == CannotApply) {
+			t.Errorf("over %s: status %d, stuck %+v", hidden, got, c.Stuck())
 		}
 		if s := c.State(); s.Dirty+s.Inspecting > 0 || s.Pending > 0 != (of.want == CannotApply) {
 			t.Errorf("over %s the mount is waited for: %+v", hidden, s)

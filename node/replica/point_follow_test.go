@@ -355,8 +355,8 @@ func TestLateRefusalOfADeletedFileDoesNotCount_I12(t *testing.T) {
 	cs.Paths = []signature.PathVersions{{Path: "a", Versions: []signature.Version{v}}}
 	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
 	f.fetcher.notDelivered(f.now, benchPeer.Node, FetchedItem{Path: "a", Staged: true, Outcome: Failed, Err: errors.New("no room")})
-	if f.wait(time.Minute); len(f.Stuck(9)) > 0 {
-		t.Errorf("stuck: %v", f.Stuck(9))
+	if f.wait(time.Minute); len(f.Stuck()) > 0 {
+		t.Errorf("stuck: %v", f.Stuck())
 	}
 }
 

@@ -173,25 +173,16 @@ func (c *Core) stuck(p signature.Path) (Stuck, bool) {
 	return c.inspector.failedScans.stuck(p)
 }
 
-// Stuck lists paths that failed at least twice, at most max of them: by path, the busy
-// ones last, since they get on by themselves.
-func (c *Core) Stuck(max int) []Stuck {
+// Stuck lists the paths that failed at least twice, in order.
+func (c *Core) Stuck() []Stuck {
 	var all []Stuck
 	for p := range c.failedPaths() {
 		if s, ok := c.stuck(p); ok {
 			all = append(all, s)
 		}
 	}
-	slices.SortFunc(all, func(a, b Stuck) int {
-		if a.Busy != b.Busy {
-			if b.Busy {
-				return -1
-			}
-			return 1
-		}
-		return cmp.Compare(a.Path, b.Path)
-	})
-	return all[:min(len(all), max)]
+	slices.SortFunc(all, func(a, b Stuck) int { return cmp.Compare(a.Path, b.Path) })
+	return all
 }
 
 // Busy counts the paths that some program keeps writing, and says since when the first does.
@@ -206,14 +197,10 @@ func (c *Core) Busy() (n int, since time.Time) {
 	return n, since
 }
 
-// Local lists what was changed here on a receive-only node, at most max paths.
-func (c *Core) Local(max int) []signature.Path {
-	all := slices.Sorted(c.pending.local.paths)
-	return all[:min(len(all), max)]
-}
+// Local lists what was changed here on a receive-only node.
+func (c *Core) Local() []signature.Path { return slices.Sorted(c.pending.local.paths) }
 
-// XattrsDropped lists at most max paths of which this disk dropped some attributes.
-func (c *Core) XattrsDropped(max int) []signature.Path {
-	all := slices.Sorted(maps.Keys(c.pending.xattrsDropped))
-	return all[:min(len(all), max)]
+// XattrsDropped lists the paths of which this disk dropped some attributes.
+func (c *Core) XattrsDropped() []signature.Path {
+	return slices.Sorted(maps.Keys(c.pending.xattrsDropped))
 }

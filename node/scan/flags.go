@@ -1,6 +1,7 @@
 package scan
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -60,8 +61,8 @@ func (g *Flags) Blocker(p signature.Path) (who signature.Path, is bool) {
 	return dir, g.paths[dir] != 0
 }
 
-// List names the first max paths.
-func (g *Flags) List(max int) (all []control.PathNote) {
+// List names the paths, in order.
+func (g *Flags) List() (all []control.PathNote) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for p, f := range g.paths {
@@ -72,11 +73,6 @@ func (g *Flags) List(max int) (all []control.PathNote) {
 		all = append(all, control.PathNote{Path: string(p), Reason: why +
 			": that flag is not replicated, so others can change the path, and what they change cannot land here while it is set"})
 	}
-	slices.SortFunc(all, func(a, b control.PathNote) int {
-		if a.Path < b.Path {
-			return -1
-		}
-		return 1
-	})
-	return all[:min(len(all), max)]
+	slices.SortFunc(all, func(a, b control.PathNote) int { return cmp.Compare(a.Path, b.Path) })
+	return all
 }

@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/clsync/clsync/node/control"
-	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
 )
 
@@ -26,7 +25,6 @@ func (m *Mounts) replace(from signature.Path, met []control.PathNote) {
 		return from == "" || p == from || p.In(from)
 	}), met...)
 	slices.SortFunc(m.notes, func(a, b control.PathNote) int { return cmp.Compare(a.Path, b.Path) })
-	m.notes = m.notes[:min(len(m.notes), shell.MaxListed)]
 }
 
 // List returns them in order.

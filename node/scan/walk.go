@@ -177,7 +177,7 @@ func (s *walker) noteError(e inspect.Entry) {
 	case s.sc.tree.Ignored(e.Path, true), e.Path.IsTooLong(): // its inspection reports that
 	case !signature.IsMount(e.Err):
 		s.errs = append(s.errs, replica.ScanError{Path: e.Path, Err: e.Err})
-	case len(s.mounts) < shell.MaxListed:
+	default:
 		s.mounts = append(s.mounts, control.PathNote{Path: string(e.Path), Reason: e.Err.Error()})
 	}
 }

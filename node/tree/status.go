@@ -10,8 +10,6 @@ import (
 
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/replica"
-	"github.com/clsync/clsync/node/shell"
-	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/index"
 	"github.com/clsync/clsync/transfer/disk"
@@ -82,18 +80,8 @@ func (t *Tree) loopStatus() control.Tree {
 	if b := t.core.Braked(); b.Paths > 0 {
 		s.Braked, s.BrakedSince = int64(b.Paths), &b.Since
 	}
-	for _, u := range t.core.Units() {
-		if why := t.Splits.WhyBlocked(u.Name); why != "" && t.core.IsUnit(u.Name) && len(s.BlockedUnits) < shell.MaxListed {
-			s.BlockedUnits = append(s.BlockedUnits, control.PathNote{Path: u.Name, Reason: why})
-		}
-	}
-	for _, name := range t.core.AwaitedCopies() {
-		if t.Splits.WhyBlocked(name) == "" && len(s.BlockedUnits) < shell.MaxListed {
-			s.BlockedUnits = append(s.BlockedUnits, control.PathNote{Path: name, Reason: control.AwaitsCopy})
-		}
-	}
 	s.UnitsFull, s.Incarnations = t.core.UnitsFull(), len(t.core.Known())
-	s.Frozen, s.Unleased = t.Operations.Frozen(), t.Operations.Unleased()
+	s.Frozen = t.Operations.Frozen()
 	now := clock.Now()
 	s.Behind, s.Reading = t.Units.Points.AllBehind(now), t.Scanner.Reading(now)
 	if m := control.FirstMerge(t.core.FirstMerge()); now.Sub(m.Met) < 24*time.Hour {
@@ -103,41 +91,10 @@ func (t *Tree) loopStatus() control.Tree {
 	if n, since := t.core.Busy(); n > 0 {
 		s.Busy, s.BusySeconds = int64(n), now.Sub(since).Seconds()
 	}
-	for _, p := range t.core.Stuck(shell.MaxListed) {
-		if p.Busy {
-			note := control.PathNote{Path: string(p.Path), Reason: p.Why, Since: p.Since}
-			if p.Unreadable {
-				s.Writing = append(s.Writing, note)
-			} else {
-				s.Open = append(s.Open, note)
-			}
-			continue
-		}
-		note := control.PathNote{Path: string(p.Path), Reason: shell.StuckText(p), Since: p.Since}
-		if p.Unreadable {
-			s.Unreadable = append(s.Unreadable, note)
-			continue
-		}
-		if who, is := t.Scanner.Flags.Blocker(p.Path); is {
-			note.Reason += ". Let it land: chattr -i -a " + signature.ShellWord(filepath.Join(t.Config().Path, string(who)))
-		}
-		s.Blocked = append(s.Blocked, note)
-	}
-	if !t.Alone() { // without peers, the connection is the problem to report
-		for _, m := range t.core.Missing(now, shell.MaxListed) {
-			s.Missing = append(s.Missing, t.missingNote(m))
-		}
-	}
-	why := "changed here; this tree is receive-only, so it is kept and not sent"
-	if !t.Config().ReceiveOnly {
-		why = "changed here while another node held its unit, so it is kept and not sent"
-	}
-	for _, p := range t.core.Local(shell.MaxListed) {
-		s.LocalPaths = append(s.LocalPaths, control.PathNote{Path: string(p), Reason: why})
-	}
-	for _, p := range t.core.XattrsDropped(shell.MaxListed) {
-		s.XattrsDropped = append(s.XattrsDropped, control.PathNote{Path: string(p), Reason: "the file system here does not keep all of its attributes"})
-	}
+	t.listUnits(&s)
+	t.listStuck(&s)
+	t.listMissing(now, &s)
+	t.listOthers(&s)
 	for _, id := range t.core.Joining() {
 		if id == replica.Anyone {
 			s.Joining = append(s.Joining, "any other node")
@@ -145,12 +102,6 @@ func (t *Tree) loopStatus() control.Tree {
 		}
 		s.Joining = append(s.Joining, t.node.KnownName(id))
 	}
-	for _, d := range t.core.Disputes(shell.MaxListed) {
-		s.Disputed = append(s.Disputed, control.PathNote{Path: string(d.Path), Reason: "by " + t.node.PeerName(d.Peer) + ": " + d.Text, Since: d.Since})
-	}
-	s.Flagged = t.Scanner.Flags.List(shell.MaxListed)
-	s.Mounts = t.Scanner.Mounts.List()
-	s.Rotten = t.Checker.Corrupted(shell.MaxListed)
 	s.Scrub = t.Checker.ScrubStatus()
 	if found := t.index.Found(); found.State == index.Damaged {
 		if _, err := os.Lstat(found.Aside); err == nil { // until an operator removes the file

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"math"
 	"math/rand/v2"
 	"slices"
 
@@ -26,7 +25,7 @@ func (n *simNode) untouched() bool { return n.receiveOnly && !n.strays }
 
 // judgeBackup: a backup node shows what the others show, except at the paths that it reports as changed there.
 func (s *sim) judgeBackup(n, other *simNode) {
-	local := n.core.Local(math.MaxInt)
+	local := n.core.Local()
 	for _, p := range local {
 		if n.edits[p] == 0 && !slices.ContainsFunc(n.disk.links(n.disk.names[p]), func(q signature.Path) bool { return n.edits[q] > 0 }) {
 			s.fail("local: node %d reports %s, which nobody touched\n%s", n.id, p, s.records())

@@ -28,7 +28,7 @@ func sortedBatches[T any](m map[uint64]T) []uint64 { return slices.Sorted(maps.K
 func (s *sim) busy() string {
 	text := ""
 	for _, n := range s.nodes {
-		text += fmt.Sprintf("node %d: %+v wake %v stuck %v\n", n.id, n.core.State(), n.wake.Sub(n.time()), n.core.Stuck(5))
+		text += fmt.Sprintf("node %d: %+v wake %v stuck %v\n", n.id, n.core.State(), n.wake.Sub(n.time()), n.core.Stuck())
 		n.ix.Ascend("", func(r signature.Record) bool {
 			if len(r.Versions) != 1 || r.Applied.Form != signature.Plain || r.Applied.Version.Dot != r.Versions[0].Dot {
 				text += fmt.Sprintf("  %s\n", showRecord(r))

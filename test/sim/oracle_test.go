@@ -33,7 +33,7 @@ func refusedOnce(schedule uint64) (s *sim) {
 	author, other := s.nodes[0], s.nodes[1]
 	other.full = true
 	s.write(author, "a", "old")
-	until(func() bool { return len(other.core.Stuck(1)) > 0 })
+	until(func() bool { return len(other.core.Stuck()) > 0 })
 	author.crash()
 	s.write(author, "a", "new")
 	author.forget(nil)
