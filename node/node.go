@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -33,6 +34,8 @@ type Node struct {
 	id         signature.NodeID
 	release    string
 	started    time.Time
+	key        ed25519.PrivateKey
+	keyProblem atomic.Pointer[string]
 	identity   *trust.Identity
 	nodes      *trust.Nodes
 	hub        *session.Hub
@@ -74,11 +77,10 @@ func New(c *config.Config, log *slog.Logger, release string) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, err := trust.LoadNodeKey(c.NodeKey())
-	if err != nil {
+	if n.key, err = trust.LoadNodeKey(c.NodeKey()); err != nil {
 		return nil, err
 	}
-	if n.identity, err = trust.NewIdentity(c.Cluster, c.Name, key, keys); err != nil {
+	if n.identity, err = trust.NewIdentity(c.Cluster, c.Name, n.key, keys); err != nil {
 		return nil, err
 	}
 	n.id = n.identity.ID()
@@ -137,6 +139,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.route(ctx, sessions) })
 	g.Go(func() error { return n.followGossip(ctx, gossiped) })
 	g.Go(func() error { return n.leases.Run(ctx) })
+	g.Go(func() error { n.watchKey(ctx); return nil })
 	err := g.Wait()
 	trees.Wait()
 	return err

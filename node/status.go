@@ -76,6 +76,9 @@ func (n *Node) Status(ctx context.Context) (control.Status, error) {
 	}
 	n.unreached(&s)
 	n.exposure(&s)
+	if p := n.keyProblem.Load(); p != nil && *p != "" {
+		s.Problems = append(s.Problems, *p)
+	}
 	for _, sl := range slots {
 		s.Trees = append(s.Trees, n.treeStatus(ctx, sl))
 	}

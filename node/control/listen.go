@@ -21,9 +21,17 @@ var ErrRuns = errors.New("clsync runs here already")
 // maxConns bounds the open connections; further ones wait in the kernel's queue.
 const maxConns = 32
 
-// listen creates the socket. Until its mode is set only its owner can connect: connecting needs write
-// permission, which no usual umask gives to others.
 func listen(socket string, group int) (*listener, error) {
+	u, err := bind(socket, group)
+	if err != nil {
+		return nil, err
+	}
+	return &listener{socket: socket, group: group, bound: u, slots: make(chan struct{}, maxConns), done: make(chan struct{})}, nil
+}
+
+// bind creates the socket. Until its mode is set only its owner can connect: connecting needs write
+// permission, which no usual umask gives to others.
+func bind(socket string, group int) (*net.UnixListener, error) {
 	dir := filepath.Dir(socket)
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, err
@@ -51,7 +59,7 @@ func listen(socket string, group int) (*listener, error) {
 	if err != nil {
 		return nil, errors.Join(err, u.Close())
 	}
-	return &listener{UnixListener: u, slots: make(chan struct{}, maxConns), done: make(chan struct{})}, nil
+	return u, nil
 }
 
 // removeStale removes a socket that a dead daemon left behind.
@@ -102,11 +110,40 @@ func awaitClose(socket string) {
 
 // A listener accepts at most maxConns connections at once, and reads the credentials of each caller.
 type listener struct {
-	*net.UnixListener
-	slots chan struct{}
-	done  chan struct{}
-	once  sync.Once
+	socket string
+	group  int
+	slots  chan struct{}
+	done   chan struct{}
+
+	mu     sync.Mutex
+	bound  *net.UnixListener // replaced by restore
+	closed bool
 }
+
+func (l *listener) current() *net.UnixListener {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.bound
+}
+
+// restore creates the socket again if it was deleted. Open connections stay.
+func (l *listener) restore() (restored bool, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, err := os.Lstat(l.socket); l.closed || !errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	u, err := bind(l.socket, l.group)
+	if err != nil {
+		return false, err
+	}
+	old := l.bound
+	l.bound = u
+	old.SetUnlinkOnClose(false) // the name is the new one's
+	return true, old.Close()
+}
+
+func (l *listener) Addr() net.Addr { return l.current().Addr() }
 
 type conn struct {
 	*net.UnixConn
@@ -121,7 +158,11 @@ func (l *listener) Accept() (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 	for {
-		u, err := l.AcceptUnix()
+		bound := l.current()
+		u, err := bound.AcceptUnix()
+		if err != nil && bound != l.current() {
+			continue
+		}
 		if err != nil {
 			<-l.slots
 			return nil, err
@@ -139,8 +180,13 @@ func (l *listener) Accept() (net.Conn, error) {
 }
 
 func (l *listener) Close() error {
-	l.once.Do(func() { close(l.done) })
-	return l.UnixListener.Close()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.closed {
+		l.closed = true
+		close(l.done)
+	}
+	return l.bound.Close()
 }
 
 func (c *conn) Close() error {

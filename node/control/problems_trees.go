@@ -75,6 +75,10 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 		say("had a damaged index (%s). It was rebuilt from the disk, and nothing was deleted. Check the disk that %s is on (dmesg, smartctl), then remove that file",
 			t.IndexDamage, Escape(t.IndexAside))
 	}
+	if t.IndexGone {
+		say("uses an index that was deleted or replaced in state_dir, so the next start will not find what it records. " +
+			"Restart while the other nodes are up, so that it can learn from them: systemctl restart clsync")
+	}
 	if n := len(t.Joining); n > 0 {
 		say("has lost its index and learns from the others before it sends anything: not heard yet %s. Start %s; if gone for good: clsync nodes remove; to go on without: clsync join --alone %s",
 			Escape(strings.Join(t.Joining, ", ")), count(n, "node"), t.Name)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/signature/clock"
 )
 
 // requestTimeout bounds one request, so that callers do not pile up behind a stuck engine.
@@ -71,12 +72,35 @@ func (s *Server) Serve(ctx context.Context) error {
 		MaxRequestsInFlight: 4, ErrorHandling: promhttp.ContinueOnError,
 	})
 	s.serve(ctx, g, s.socket, s.handler(metrics))
+	g.Go(func() error { s.keepSocket(ctx); return nil })
 	if s.metrics != nil {
 		mux := http.NewServeMux()
 		mux.Handle("GET /metrics", metrics)
 		s.serve(ctx, g, s.metrics, mux)
 	}
 	return g.Wait()
+}
+
+// checkSocket is how often the server checks that its socket exists.
+const checkSocket = 10 * time.Second
+
+// keepSocket restores a deleted socket until ctx ends. Without it no command could reach the daemon before a restart.
+func (s *Server) keepSocket(ctx context.Context) {
+	for failing := false; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(clock.OnBeat(checkSocket)):
+		}
+		restored, err := s.socket.restore()
+		if restored {
+			s.log.Warn("the control socket was deleted, and is made again", "path", s.socket.socket)
+		}
+		if err != nil && !failing {
+			s.log.Error("the control socket was deleted, and cannot be made again: commands do not reach this node. Mend run_dir", "err", err)
+		}
+		failing = err != nil
+	}
 }
 
 func (s *Server) serve(ctx context.Context, g *errgroup.Group, l net.Listener, h http.Handler) {

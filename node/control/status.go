@@ -150,6 +150,7 @@ type Tree struct {
 	XattrsDropped []PathNote  `json:"lacking,omitempty"`      // applied without attributes that this disk cannot keep
 	IndexDamage   string      `json:"index_damage,omitempty"` // why the index was rebuilt; set until IndexAside is removed
 	IndexAside    string      `json:"index_aside,omitempty"`  // the damaged file
+	IndexGone     bool        `json:"index_gone,omitempty"`   // the open index is no longer the file in the state folder
 	Flagged       []PathNote  `json:"flagged,omitempty"`      // immutable or append-only here; these flags are not replicated
 	Mounts        []PathNote  `json:"mounts,omitempty"`       // mount points and read-only snapshots, which are not replicated
 	Joining       []string    `json:"joining,omitempty"`      // nodes to be heard before anything is sent; the index was lost

@@ -48,6 +48,9 @@ func Write(runDir string, ttl time.Duration, ends []End) error {
 	if err != nil {
 		return err
 	}
+	if err := os.MkdirAll(runDir, 0o750); err != nil { // if it was deleted, nothing would be guarded
+		return err
+	}
 	fresh := path(runDir) + ".new"
 	if err := os.WriteFile(fresh, b, 0o600); err != nil {
 		return err

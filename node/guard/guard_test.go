@@ -36,7 +36,7 @@ func TestDue(t *testing.T) {
 }
 
 func TestEnds(t *testing.T) {
-	dir := t.TempDir()
+	dir := t.TempDir() + "/deleted"
 	if ttl, ends, err := Read(dir); ttl != 0 || ends != nil || err != nil {
 		t.Errorf("of nothing: %v, %v, %v", ttl, ends, err)
 	}

@@ -108,6 +108,7 @@ func (t *Tree) loopStatus() control.Tree {
 			s.IndexDamage, s.IndexAside = found.Reason.Error(), found.Aside
 		}
 	}
+	s.IndexGone = t.index.Gone()
 	for _, l := range t.core.Lags() {
 		s.Peers = append(s.Peers, t.lag(now, l))
 	}

@@ -298,3 +298,17 @@ func (s *Store) setFound(found Found) {
 	}
 	s.found = found
 }
+
+// Gone reports whether the open file is no longer the one in the folder, as after that was deleted or restored.
+func (s *Store) Gone() bool {
+	file := s.file
+	if s.original != nil {
+		file = s.original.file
+	}
+	open, err := file.Stat()
+	if err != nil {
+		return false
+	}
+	named, err := os.Stat(filepath.Join(s.dir, FileName))
+	return errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(open, named)
+}
