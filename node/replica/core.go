@@ -57,6 +57,7 @@ type Start struct {
 	Batch     uint64                  // the latest that an earlier Core has asked for
 	Disowned  signature.VersionVector // dots of our earlier actors beyond this may have been used twice
 	Marked    time.Time               // when the watermark on the disk was written; zero: it has none
+	Absent    bool                    // the daemon was stopped for so long that the others may have lost this node
 	Brake     BrakeState
 	Units     []signature.UnitRecord // from Core.Units
 	Points    []PointRecord          // from Core.Points
@@ -166,6 +167,7 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 	var fx Effects
 	if c.now.IsZero() { // the first step: New had no time for the paths that it found pending
 		c.pending.allSince(now)
+		c.units.divergeUnsent(&fx)
 	}
 	c.now = now
 	clear(c.pending.requeued)
@@ -281,6 +283,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	wake := wakeup{}
 	c.inspector.endMismatch(now, fx, &wake)
 	c.recorder.reviewLocal(now, fx)
+	c.units.endAbsence()
 	c.points.endApplies(now, fx, &wake)
 	c.brake.plan(now, fx, &wake)
 	c.conflicts.refuseOldCopies(now, fx)

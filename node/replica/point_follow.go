@@ -173,16 +173,17 @@ func (pt *pointSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 		}
 		_, held := pt.units.heldTerm(name)
 		open := !held && !u.runsHere && pt.units.blockedByOwner[name] == "" && pt.SplitBlocks(name) == ""
+		scanning := pt.units.maySplitByAbsence(name)
 		switch {
 		case pt.runIsOver(u):
 			pt.unfollow(u, fx)
 		case !pt.indexAtPoint(u) || pt.SplitBlocks(name) != "":
 		case !pt.pending.anyIn(name):
 			pt.reached(u, u.latest(), fx)
-		case open && u.guarded() && !u.paused && pt.complete(u):
+		case open && !scanning && u.guarded() && !u.paused && pt.complete(u):
 			pt.beginApply(now, u, fx)
 		}
-		if !u.guarded() || u.progress != nil || pt.peers.connected[u.Run.Node] == nil || !open && !pt.units.fetchesAhead(unitFolder(name)) {
+		if !u.guarded() || scanning || u.progress != nil || pt.peers.connected[u.Run.Node] == nil || !open && !pt.units.fetchesAhead(unitFolder(name)) {
 			u.waiting = time.Time{}
 			continue
 		}

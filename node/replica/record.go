@@ -43,6 +43,9 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 	v.Dot = rc.newChangeDot(r.Path, fx)
 	rc.units.splitFromLaterTerm(now, r.Path, fx)
 	rc.points.splitFromOtherRun(now, r.Path, fx)
+	if !onlyFolderTime(r, sig) { // an ignored file changes that too
+		rc.units.noteAbsentChange(now, r.Path, v.Dot.Seq, fx)
+	}
 
 	versions := []signature.Version{v}
 	for _, w := range r.Versions {
@@ -96,11 +99,17 @@ func (rc *recorder) countChange(r signature.Record, found signature.Inspection, 
 	if asBefore && recorded == r.Applied.Version.Sig && r.Applied.Form == signature.Plain && !rc.lostMetadata(r) {
 		rc.count.Echoes++ // a version although nothing has changed, against I3
 	}
-	if sig.MTime = r.OnDisk.MTime; sig.Type == signature.Folder && sig == r.OnDisk {
+	if onlyFolderTime(r, sig) {
 		rc.count.FolderVersionsMade++
 	} else {
 		rc.count.VersionsMade++
 	}
+}
+
+// onlyFolderTime reports whether nothing but a folder's mtime differs from what the disk had.
+func onlyFolderTime(r signature.Record, sig signature.Signature) bool {
+	sig.MTime = r.OnDisk.MTime
+	return sig.Type == signature.Folder && sig == r.OnDisk
 }
 
 // mayAuthor reports whether versions may be made here.

@@ -18,12 +18,13 @@ type unitSet struct {
 	wasFull        bool                  // after the last step
 	anyAlone       bool                  // a divergence may be alone
 	newIndex       bool                  // it knew nothing of the disk at the start
-	leases         map[string]unitLease  // as the owner has told; not durable
-	blockedByOwner map[string]string     // the reasons of the last BlockUnits
+	absence        absence
+	leases         map[string]unitLease // as the owner has told; not durable
+	blockedByOwner map[string]string    // the reasons of the last BlockUnits
 }
 
 func newUnitSet(c *Core, s Start) *unitSet {
-	us := &unitSet{Core: c, anyAlone: true, newIndex: s.Unscanned, splits: map[string]*splitUnit{}, leases: map[string]unitLease{}}
+	us := &unitSet{Core: c, anyAlone: true, newIndex: s.Unscanned, absence: newAbsence(c.cfg, s), splits: map[string]*splitUnit{}, leases: map[string]unitLease{}}
 	for _, r := range s.Units {
 		u := us.ensure(r.Name)
 		u.load(r)

@@ -33,6 +33,9 @@ func (us *unitSet) blocked(p signature.Path) (why string, blocked bool) {
 	if why == "" && us.points.mayHaveUnrecordedRun(name) {
 		why = endsRun
 	}
+	if why == "" && us.maySplitByAbsence(name) {
+		why = afterAbsence
+	}
 	if why == "" && u.guarded() {
 		why = waitsForPoint
 	}

@@ -127,28 +127,43 @@ func (us *unitSet) mergeDivergences(u *splitUnit, all []signature.Divergence) {
 	}
 }
 
-// divergeSince notes divergences for our changes beyond k, which is what a node knew before it became
+// divergeSince notes divergences for the changes of our actors beyond k, which is what a node knew before it became
 // unreachable. If it has them after all, its version vector will show that.
-func (us *unitSet) divergeSince(id signature.NodeID, k signature.VersionVector, fx *Effects) {
-	last := map[string]uint64{}
+func (us *unitSet) divergeSince(id signature.NodeID, k signature.VersionVector, ours func(signature.Actor) bool, fx *Effects) {
+	last := map[string]signature.VersionVector{}
 	us.ix.Since(k, func(r signature.Record) bool {
 		if name, ok := us.cfg.Unit(r.Path); ok {
 			for _, v := range r.Versions {
-				if v.Dot.Actor == us.cfg.Self && !k.Covers(v.Dot) {
-					last[name] = max(last[name], v.Dot.Seq)
+				if !ours(v.Dot.Actor) || k.Covers(v.Dot) {
+					continue
 				}
+				if last[name] == nil {
+					last[name] = signature.VersionVector{}
+				}
+				last[name][v.Dot.Actor] = max(last[name][v.Dot.Actor], v.Dot.Seq)
 			}
 		}
 		return true
 	})
 	for _, name := range slices.Sorted(maps.Keys(last)) {
-		seq := last[name]
-		key := divergenceKey{us.cfg.Self, id}
-		if us.noRoomFor(name) || us.ensure(name).divergences[key].seq >= seq {
-			continue
+		for actor, seq := range last[name] {
+			us.divergeLate(name, divergenceKey{actor, id}, seq, fx)
 		}
-		us.ensure(name).diverge(key, divergence{seq: seq, announced: us.newDot(fx).Seq, epoch: us.epochWithoutTerm(us.ensure(name))})
 	}
+}
+
+// divergeLate notes a divergence for an earlier change. Only the present actor can spend a seq to announce it. That of a
+// former one travels with its change.
+func (us *unitSet) divergeLate(name string, key divergenceKey, seq uint64, fx *Effects) {
+	if us.noRoomFor(name) || us.ensure(name).divergences[key].seq >= seq {
+		return
+	}
+	u, announced := us.ensure(name), seq
+	if key.actor == us.cfg.Self {
+		announced = us.newDot(fx).Seq
+	}
+	u.diverge(key, divergence{seq: seq, announced: announced, epoch: us.epochWithoutTerm(u)})
+	fx.Save = true
 }
 
 // isBack reports whether a node has been met, and is reachable.

@@ -123,19 +123,22 @@ func (sb *Resolver) splitFacts(ctx context.Context, c splitCase, asked map[signa
 		Schema: verdict.Schema, Case: hex.EncodeToString(c.id[:]), Attempt: 1, Node: sb.tree.Node.Name(), Tree: sb.tree.Name, Root: root,
 		Unit: verdict.Name(c.unit), Path: verdict.Name(filepath.Join(root, string(c.unit.Folder()))),
 	}
-	for i, side := range c.sides {
+	var aheads []map[signature.NodeID]time.Duration
+	for _, side := range c.sides {
 		s, ahead := sb.sideFacts(side, asked)
+		f.Sides, aheads = append(f.Sides, s), append(aheads, ahead)
 		for _, id := range side.Nodes {
 			f.Attempt = max(f.Attempt, int(asked[id].side.Runs)+1)
 		}
-		here := func(p signature.Path) (signature.Signature, signature.Dot) {
-			r, _ := sb.tree.Index().Get(p)
-			return r.OnDisk, r.Applied.Version.Dot
-		}
-		if err := sb.tree.Call(ctx, func() { s.Take(changesOf(c.unit, c.sides, i, here, s.Since, ahead)) }); err != nil {
+	}
+	here := func(p signature.Path) (signature.Signature, signature.Dot) {
+		r, _ := sb.tree.Index().Get(p)
+		return r.OnDisk, r.Applied.Version.Dot
+	}
+	for i := range f.Sides {
+		if err := sb.tree.Call(ctx, func() { f.Sides[i].Take(changesOf(c.unit, c.sides, i, here, apartSince(f.Sides, i), aheads[i])) }); err != nil {
 			return f, err
 		}
-		f.Sides = append(f.Sides, s)
 	}
 	f.Class = verdict.Classify(f.Sides)
 	return f, nil

@@ -36,6 +36,22 @@ func sidesOf(parties []replica.SplitSide, divergences []signature.Divergence) (s
 	return sides
 }
 
+// apartSince returns when side i was disconnected, by its clock, or nil. After a restart only another side may know that.
+func apartSince(sides []verdict.Side, i int) (since *time.Time) {
+	if sides[i].Since != nil {
+		return sides[i].Since
+	}
+	for _, other := range sides {
+		if other.Since == nil {
+			continue
+		}
+		if at := other.Since.Add(time.Duration(sides[i].Clock.Ahead - other.Clock.Ahead)); since == nil || at.Before(*since) {
+			since = &at
+		}
+	}
+	return since
+}
+
 // A diskState returns a path's signature on this disk and the dot of its applied version.
 type diskState func(signature.Path) (onDisk signature.Signature, applied signature.Dot)
 

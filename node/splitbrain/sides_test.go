@@ -209,3 +209,20 @@ func TestFileThatHasReplacedAFolderIsNoFolder_I8(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestRestartedSideIsApartSinceTheOtherLostIt(t *testing.T) {
+	lost := time.Unix(1e9, 0)
+	sides := []verdict.Side{
+		{Clock: &verdict.Clock{Ahead: verdict.Seconds(5 * time.Second)}},
+		{Clock: &verdict.Clock{}, Since: new(lost.Add(time.Hour))},
+		{Clock: &verdict.Clock{Ahead: verdict.Seconds(time.Second)}, Since: &lost},
+	}
+	for i, want := range []time.Time{lost.Add(4 * time.Second), lost.Add(time.Hour), lost} {
+		if got := apartSince(sides, i); got == nil || !got.Equal(want) {
+			t.Errorf("side %d: %v, not %v", i, got, want)
+		}
+	}
+	if got := apartSince(sides[:1], 0); got != nil {
+		t.Errorf("nobody knows it, and it is %v", got)
+	}
+}

@@ -14,6 +14,11 @@ import (
 // session, gossip together with a way for its changes, and new changes of it that other peers relay.
 const unreachableAfter = 3 * time.Second
 
+// wasAbsent reports whether a tree that starts now may have been unreachable. marked is the last sign that it ran.
+func wasAbsent(marked, now time.Time) bool {
+	return now.Sub(marked).Abs() >= unreachableAfter
+}
+
 // reachability tracks the last sign of each node. The loop owns it.
 type reachability struct {
 	at          map[signature.NodeID]time.Time

@@ -7,8 +7,21 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Nodes that were off together and start together have not lost each other: a change that
-// was on its way then is no split of its unit. One of which nothing is heard for the bound
+func TestQuickRestartIsNoAbsence(t *testing.T) {
+	now := time.Unix(1_000_000, 0)
+	for marked, want := range map[time.Time]bool{
+		now.Add(-time.Second):      false,
+		now.Add(-unreachableAfter): true,
+		now.Add(time.Hour):         true, // the clock was set back
+		{}:                         true, // the disk is mounted later
+	} {
+		if got := wasAbsent(marked, now); got != want {
+			t.Errorf("last sign at %v: %v", marked, got)
+		}
+	}
+}
+
+// Nodes that start together have not lost each other. One of which nothing is heard for the bound
 // is lost, and at once no more when it is heard.
 func TestNobodyIsUnreachableAtAStart_I9(t *testing.T) {
 	id, began := signature.NodeID{2}, time.Unix(1_000_000, 0)

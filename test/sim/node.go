@@ -182,10 +182,11 @@ func (n *simNode) start() {
 	if n.starts%historyStarts == 0 {
 		n.past = replica.MemoryHistory{}
 	}
+	absent := n.starts > 1 && n.time().Sub(time.Unix(0, n.died)).Abs() >= lossBound
 	n.core = replica.New(replica.Config{Self: n.actor, ReceiveOnly: n.receiveOnly, Ignored: n.rules(), Delay: n.s.delay, Eager: n.s.eager, Unit: n.s.unitOf(), Leased: n.s.leases.is && !n.receiveOnly,
 		Window: n.s.tight, Crowd: 2 * n.s.tight, Vanished: n.s.tight, Backlog: n.s.tight, Flood: n.s.tight, SlowCopy: int64(n.s.tight), SmallFile: int64(n.s.tight),
 		InterimAfter: n.s.interimAfter()}, n.ix, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
-		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: journal, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: signature.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Rename: signature.DecodeRename(meta.Extra), Points: n.points, History: n.past})
+		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: journal, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: signature.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Rename: signature.DecodeRename(meta.Extra), Points: n.points, History: n.past, Absent: absent})
 	n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
 	n.unreachable, n.heard = nil, [maxNodes]time.Time{}
 	for o := range n.s.nodes {
@@ -193,6 +194,7 @@ func (n *simNode) start() {
 	}
 	for _, t := range n.tenants {
 		t.decides, t.diverging = nil, nil
+		t.noteAbsence(absent && !meta.Unscanned && len(meta.Join) == 0 && !meta.Mismatch.Is)
 		t.resumeLease()
 	}
 	if n.core.OpenRename() != nil {
@@ -378,7 +380,7 @@ func (n *simNode) spentOne(p signature.Path, v signature.Version, was, r signatu
 		}
 	}
 	n.made = append(n.made, change{p, v.Dot, n.s.of(was.Applied.Version.Dot), ousted})
-	n.diverge(p, v.Dot)
+	n.diverge(p, v)
 	n.judgeStamp(p, v, was)
 	n.judgeDate(p, v, was)
 	n.judgeSaved(p, v, was)

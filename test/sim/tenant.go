@@ -18,8 +18,9 @@ type tenant struct {
 	*simNode
 	unit      *simUnit
 	lease     tenancy
-	branch    signature.Dot        // as the disk shows it
-	diverging []divergentChange    // not yet saved
+	branch    signature.Dot     // as the disk shows it
+	diverging []divergentChange // not yet saved
+	absence   absence
 	decides   []replica.DecideTask // splits to be decided here
 }
 

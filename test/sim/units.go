@@ -114,6 +114,7 @@ type divergentChange struct {
 	dot         signature.Dot
 	unreachable []signature.NodeID
 	known       signature.VersionVector
+	absent      bool // its daemon did not run; known is from its start
 }
 
 func newUnit(name string) *simUnit {
@@ -229,9 +230,13 @@ func (n *tenant) startsBranch(was, u signature.UnitRecord) bool {
 }
 
 // diverge notes a change made while others were unreachable.
-func (n *simNode) diverge(p signature.Path, d signature.Dot) {
-	if t := n.tenantAt(p); len(n.unreachable) > 0 && t != nil {
-		t.diverging = append(t.diverging, divergentChange{d, slices.Clone(n.unreachable), n.core.Known().Clone()})
+func (n *simNode) diverge(p signature.Path, v signature.Version) {
+	switch t := n.tenantAt(p); {
+	case t == nil:
+	case t.absence.hasMade(p, v):
+		t.diverging = append(t.diverging, divergentChange{v.Dot, n.others(), t.absence.known, true})
+	case len(n.unreachable) > 0:
+		t.diverging = append(t.diverging, divergentChange{v.Dot, slices.Clone(n.unreachable), n.core.Known().Clone(), false})
 	}
 }
 
@@ -429,6 +434,9 @@ func (s *sim) judgeSplits(unit *simUnit) {
 			_, xs := s.told[x.dot]
 			_, ys := s.told[y.dot]
 			apart := slices.Contains(x.unreachable, y.dot.Actor.Node) && slices.Contains(y.unreachable, x.dot.Actor.Node) && !x.known.Covers(y.dot) && !y.known.Covers(x.dot)
+			if x.absent || y.absent { // the other change may have come first and left nothing to apply
+				apart = apart && unit.shows(x.dot) && unit.shows(y.dot)
+			}
 			if xs && ys && apart && first.Verdict.Round == 0 {
 				s.fail("missed: %s and %s were made apart, and merged\n%s", showDot(x.dot), showDot(y.dot), s.records())
 			}

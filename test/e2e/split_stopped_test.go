@@ -1,0 +1,66 @@
+package e2e
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// A node whose daemon does not run is apart from the others, although it cannot note that.
+func TestSplitWhileStopped_I9(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct{ killed, bothStop, stoppedWins, firstRelease bool }{
+		"the stopped node loses":   {killed: true},
+		"the stopped node wins":    {stoppedWins: true},
+		"both are stopped":         {bothStop: true},
+		"beside the first release": {firstRelease: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := withUnits(t, cluster.Options{})
+			a, b := c.Nodes[0], c.Nodes[1]
+			if tt.firstRelease {
+				program := cluster.FirstRelease(t)
+				a.Stop()
+				a.Program = program
+				a.Start()
+				c.WaitConnected(wait)
+			}
+			if tt.killed {
+				b.Kill9()
+			} else {
+				b.Stop()
+			}
+			c.WaitLogged(lostBound, a, "msg=lost")
+			if tt.bothStop {
+				a.Stop()
+			}
+			time.Sleep(3 * time.Second) // a shorter stop is no absence
+			winner, loser := a, b
+			if tt.stoppedWins {
+				winner, loser = b, a
+			}
+			changeOn(t, loser, 0)
+			time.Sleep(2 * signature.Tick) // file times are coarse
+			changeOn(t, winner, 3)
+			write(t, a.Path("c2", "other"), "changed on one side only\n")
+			must(t, os.Chtimes(b.Path("c2"), time.Time{}, time.Now())) // as by an ignored file
+			wins, loses := variantOf(t, winner.Path("c1")), variantOf(t, loser.Path("c1"))
+			if tt.bothStop {
+				a.Start()
+			}
+			b.Start()
+			c.Until("the winner's variant is everywhere", 2*wait, func() string { return differ(wins, variantOf(t, loser.Path("c1"))) })
+			c.WaitIdentical(wait)
+			if kept := keptUnits(t, loser); len(kept) != 1 || differ(loses, variantOf(t, kept[0])) != "" || len(keptUnits(t, winner)) > 0 {
+				t.Errorf("the loser keeps %q, the winner %q", kept, keptUnits(t, winner))
+			}
+			if got := read(t, b.Path("c2", "other")); got != "changed on one side only\n" {
+				t.Errorf("the other unit has %q", got)
+			}
+		})
+	}
+}
