@@ -339,7 +339,7 @@ func (ec *echoFilter) writeJournal(tasks []ApplyTask, fx *Effects) {
 
 // otherNames notes the inodes whose metadata a batch sets in place, and returns journal entries for
 // their other names. Those names reach their targets as a side effect, and may be inspected only
-// after their targets have changed again.
+// after their targets have changed again. One that the index has with another content has a user's change to be recorded.
 func (ec *echoFilter) otherNames(tasks []ApplyTask) []signature.JournalEntry {
 	var es []signature.JournalEntry
 	for i := range tasks {
@@ -351,7 +351,7 @@ func (ec *echoFilter) otherNames(tasks []ApplyTask) []signature.JournalEntry {
 		ec.inPlace[at] = true
 		n := len(es)
 		ec.links.sameInode(t.Path, t.Stat, func(q signature.Record) bool {
-			if qt, ok := ec.targetOf(q); ok && qt.Sig == t.Target {
+			if qt, ok := ec.targetOf(q); ok && qt.Sig == t.Target && q.OnDisk.SameContent(t.Target) {
 				es = append(es, signature.JournalEntry{Path: q.Path, Version: qt.Version, Form: qt.Form, Target: qt.Sig, KeepsNothing: true})
 			}
 			return true

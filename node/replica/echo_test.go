@@ -38,6 +38,45 @@ func TestAmendShowsUnderAnotherName(t *testing.T) {
 	}
 }
 
+// A user overwrites a linked file with what a peer has written too, and only one name has been inspected since. The other's
+// former content is gone, so a conflict must not wait for it.
+func TestAmendHidesNoWriteUnderAnotherName_I12(t *testing.T) {
+	b, group := linkedPair(t)
+	both := func(s signature.Signature) {
+		b.now = b.now.Add(time.Second)
+		b.put("a", s, 7, 2)
+		b.put("b", s, 7, 2)
+	}
+	both(file("gone", 0o644))
+	b.step(Hinted{Paths: []signature.Path{"a", "b"}})
+	b.wait(time.Second)
+	both(file("same", 0o644))
+	inspections := b.Step(b.now, Hinted{Paths: []signature.Path{"a", "b"}, Now: true}).Inspect
+	b.Step(b.now, b.results(inspections[:1]))
+	theirs := file("same", 0o644)
+	theirs.MTime = b.now.Add(time.Hour).UnixNano()
+	ofA, ofB := grouped(3, theirs, group), grouped(4, theirs, group)
+	ofA.Stamp, ofB.Stamp = theirs.MTime, theirs.MTime
+	tasks := b.Step(b.now, changesetOf(4, map[signature.Path]signature.Version{"a": ofA, "b": ofB})).Apply
+	if len(tasks) == 0 || tasks[0].Path != "a" || tasks[0].Source != NoContent {
+		t.Fatalf("asked for %+v", tasks)
+	}
+	both(theirs)
+	var ev Applied
+	for _, task := range tasks {
+		ev.Results = append(ev.Results, ApplyResult{Task: task, Outcome: Changed, Found: b.inspect(task.Path, signature.Signature{}, signature.Stat{})})
+	}
+	ev.Results[0].Outcome = Done
+	b.step(ev)
+	b.step(b.results(inspections[1:]))
+	if b.wait(time.Second); len(b.apply) > 0 {
+		b.did(Changed)
+	}
+	if r := b.get("b"); slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.Hash == hashOf("gone") }) {
+		t.Error("b still has a version of that content")
+	}
+}
+
 // An apply has linked b with a when the node is killed. Before that is inspected, new metadata
 // arrives for a. Set in place it would change b too, and pass for a user's change if b has another
 // version by then (seed 322803027).
