@@ -89,7 +89,7 @@ func (n *Node) down(ev session.Down) {
 		n.Distrust(ev.ID, ev.Err)
 	}
 	for _, t := range n.running() {
-		t.PeerDown(ev.ID)
+		t.PeerDown(ev)
 	}
 }
 

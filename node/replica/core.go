@@ -167,7 +167,7 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 	var fx Effects
 	if c.now.IsZero() { // the first step: New had no time for the paths that it found pending
 		c.pending.allSince(now)
-		c.units.divergeUnsent(&fx)
+		c.units.noteStart(now, &fx)
 	}
 	c.now = now
 	clear(c.pending.requeued)
@@ -195,6 +195,9 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 		c.peers.up(ev, fx)
 	case PeerDown:
 		c.peers.down(now, ev)
+		if ev.Absent {
+			c.units.notePause(now, fx)
+		}
 	case HeadIn:
 		c.peers.headIn(ev)
 	case ChangesetIn:

@@ -51,6 +51,7 @@ type (
 	PeerDown struct {
 		ID     signature.NodeID
 		NoTree bool // it does not have the tree, so it is no member
+		Absent bool // this node was paused for so long that the peer may have lost it
 	}
 	// HeadIn: what a peer knows and has applied now.
 	HeadIn struct {

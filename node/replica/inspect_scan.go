@@ -216,6 +216,7 @@ func (in *inspector) idle() bool {
 // inspections that it caused.
 func (in *inspector) scannedAll(now time.Time) {
 	in.scannedTree = true
+	in.units.scannedAfterAbsence()
 	u := &in.firstScan
 	if !u.running || u.scanned {
 		return

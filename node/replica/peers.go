@@ -124,7 +124,7 @@ func (ps *peerSet) setUnreachable(ev Unreachable, fx *Effects) {
 			known, met = ps.members[id]
 		}
 		if met && !was[id] && !ps.cfg.ReceiveOnly {
-			ps.units.divergeSince(id, known, func(a signature.Actor) bool { return a == ps.cfg.Self }, fx)
+			ps.units.divergeSince(id, known, func(v signature.Version) bool { return v.Dot.Actor == ps.cfg.Self }, fx)
 		}
 	}
 }

@@ -24,7 +24,7 @@ type unitSet struct {
 }
 
 func newUnitSet(c *Core, s Start) *unitSet {
-	us := &unitSet{Core: c, anyAlone: true, newIndex: s.Unscanned, absence: newAbsence(c.cfg, s), splits: map[string]*splitUnit{}, leases: map[string]unitLease{}}
+	us := &unitSet{Core: c, anyAlone: true, newIndex: s.Unscanned, absence: absence{atStart: s.Absent}, splits: map[string]*splitUnit{}, leases: map[string]unitLease{}}
 	for _, r := range s.Units {
 		u := us.ensure(r.Name)
 		u.load(r)

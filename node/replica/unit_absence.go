@@ -8,41 +8,63 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A node whose daemon does not run is apart from all others, and cannot note that. So after such an absence, the changes
-// that it has not sent and those that its first scan finds diverge from all members (I9). Terms do that where there are leases.
+// A node whose daemon is stopped or paused is apart from all others, and cannot note that. So after such an absence, the changes
+// that it has not sent and those that a scan finds diverge from all members (I9). Terms do that where there are leases.
 //
 // WINDOW: it is forgotten if the daemon is restarted quickly before that scan has ended.
 
 const afterAbsence = "may have been changed while the daemon did not run, and is being scanned"
 
-// An absence lasts for each unit until the changes that the first scan has found there are recorded.
+// An absence lasts for each unit until the changes that the scan has found there are recorded.
 type absence struct {
-	unscanned bool
-	left      map[string][]signature.Path // by unit: what that scan has left to inspect
+	atStart bool // see Start.Absent
+	noticed time.Time
+	scans   int                         // of the whole tree, that have yet to end
+	left    map[string][]signature.Path // by unit: what the scan has left to inspect
 }
 
-// newAbsence leaves out an index that does not know its disk. It cannot tell what was changed.
-func newAbsence(cfg Config, s Start) absence {
-	known := !s.Unscanned && s.Mismatch == signature.Mismatch{}
-	return absence{unscanned: s.Absent && known && !cfg.Leased && !cfg.ReceiveOnly}
+func (a *absence) lasts(unit string) bool { return a.scans > 0 || a.left[unit] != nil }
+
+// noteStart runs before the first event. The owner asks for the first scan.
+func (us *unitSet) noteStart(now time.Time, fx *Effects) {
+	if us.absence.atStart && us.knowsAbsences() {
+		us.beginAbsence(now, 1, fx)
+	}
 }
 
-func (a *absence) lasts(unit string) bool { return a.unscanned || a.left[unit] != nil }
-
-// divergeUnsent runs before the first event. A reboot begins a new actor, so the changes of earlier ones count too.
-func (us *unitSet) divergeUnsent(fx *Effects) {
-	if !us.absence.unscanned {
+// notePause asks for a scan, since the monitor may still have events to deliver. One that is running began too early.
+func (us *unitSet) notePause(now time.Time, fx *Effects) {
+	if !us.knowsAbsences() {
 		return
 	}
+	scans := 1
+	if us.inspector.scans.running[""] {
+		scans++
+	}
+	us.inspector.scan("")
+	us.beginAbsence(now, scans, fx)
+}
+
+// knowsAbsences is false while the index does not know its disk, since it cannot tell what was changed.
+func (us *unitSet) knowsAbsences() bool {
+	return !us.cfg.Leased && us.recorder.mayAuthor() && !us.inspector.firstScan.running
+}
+
+// beginAbsence counts the changes of earlier actors too, since a reboot begins a new one. A folder may only have another mtime.
+func (us *unitSet) beginAbsence(now time.Time, scans int, fx *Effects) {
+	us.absence = absence{noticed: now, scans: scans}
+	counts := func(v signature.Version) bool {
+		return v.Dot.Actor.Node == us.cfg.Self.Node && v.Sig.Type != signature.Folder
+	}
 	for _, id := range sortedPeers(us.peers.members) {
-		us.divergeSince(id, us.peers.members[id], func(a signature.Actor) bool { return a.Node == us.cfg.Self.Node }, fx)
+		us.divergeSince(id, us.peers.members[id], counts, fx)
 	}
 }
 
 // noteAbsentChange is called for a local change that has just got the latest seq. The vectors show no split if the
 // other side's changes arrived before it was found.
 func (us *unitSet) noteAbsentChange(now time.Time, p signature.Path, seq uint64, fx *Effects) {
-	if !us.absence.unscanned && len(us.absence.left) == 0 {
+	if us.absence.scans+len(us.absence.left) == 0 {
 		return
 	}
 	name, ok := us.cfg.Unit(p)
@@ -66,23 +88,39 @@ func (us *unitSet) maySplitByAbsence(name string) bool {
 	return false
 }
 
+// scannedAfterAbsence is called when a scan of the whole tree has ended.
+func (us *unitSet) scannedAfterAbsence() {
+	a := &us.absence
+	if a.scans == 0 {
+		return
+	}
+	if a.scans--; a.scans > 0 {
+		us.inspector.scan("") // it is queued already, unless a scan has missed the root
+		return
+	}
+	a.left = us.inspector.uninspectedByUnit()
+	for _, u := range us.byName {
+		us.pending.requeueUnblocked(u.name)
+	}
+}
+
 // endAbsence lets each unit go on by itself, since a neighbour's files may take long to read.
 func (us *unitSet) endAbsence() {
-	a, in := &us.absence, us.inspector
-	if a.unscanned && in.scannedTree {
-		a.unscanned, a.left = false, in.uninspectedByUnit()
-		for _, u := range us.byName {
-			us.pending.requeueUnblocked(u.name)
-		}
-	}
+	a := &us.absence
 	for name, paths := range a.left {
-		if i := slices.IndexFunc(paths, in.isUninspected); i >= 0 {
+		if i := slices.IndexFunc(paths, us.mayHaveAbsentChange); i >= 0 {
 			a.left[name] = paths[i:]
 			continue
 		}
 		delete(a.left, name)
 		us.pending.requeueUnblocked(name)
 	}
+}
+
+// mayHaveAbsentChange leaves out a path that was recorded since, and one that cannot be read. Either may be dirty for ever.
+func (us *unitSet) mayHaveAbsentChange(p signature.Path) bool {
+	in := us.inspector
+	return in.hot[p].last.Before(us.absence.noticed) && (in.IsOutstanding(p) || in.dirty.has(p) && !in.isUnreadable(p))
 }
 
 func (in *inspector) uninspectedByUnit() map[string][]signature.Path {
@@ -96,11 +134,4 @@ func (in *inspector) uninspectedByUnit() map[string][]signature.Path {
 		}
 	}
 	return units
-}
-
-// isUninspected reports whether p may have a change, and none was recorded lately. A path that cannot be read
-// does not count, since it may wait for ever.
-func (in *inspector) isUninspected(p signature.Path) bool {
-	_, recorded := in.hot[p]
-	return !recorded && (in.IsOutstanding(p) || in.dirty.has(p) && !in.isUnreadable(p))
 }

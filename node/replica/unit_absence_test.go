@@ -102,6 +102,34 @@ func TestAbsenceLastsUntilAUnitIsInspected_I9(t *testing.T) {
 	}
 }
 
+// The monitor has yet to report what was written during the pause. A scan that was under way may have passed it.
+func TestChangesOfAPauseAreASide_I9(t *testing.T) {
+	for _, scanning := range []bool{false, true} {
+		b := afterStop(t, false)
+		if !scanning {
+			b.step(ScanDone{})
+		}
+		b.step(b.write("c1/log"))
+		b.step(HeadIn{ID: other.Node, Known: b.Known().Clone(), Applied: b.Known().Clone()})
+		b.wait(time.Minute)
+		news, late := changedMeanwhile(b), b.write("c1/log")
+		b.scans = nil
+		b.step(PeerDown{ID: other.Node, Absent: true})
+		b.step(PeerUp{ID: other.Node, Known: news.Changeset.Known.Clone(), Applied: news.Changeset.Known.Clone()})
+		if b.step(news); scanning {
+			b.step(ScanDone{})
+		}
+		reading := b.Step(b.now, late).Inspect
+		b.step(ScanDone{})
+		if b.wait(time.Second); len(b.scans) != 1 || len(b.apply) > 0 || b.Undecided("c1") {
+			t.Fatalf("scanning %v: it scans %q and applies %v; split: %v", scanning, b.scans, b.apply, b.Undecided("c1"))
+		}
+		if b.step(b.results(reading)); !b.Undecided("c1") {
+			t.Errorf("scanning %v: no split", scanning)
+		}
+	}
+}
+
 func TestChangeAfterAnAbsenceIsNoSide(t *testing.T) {
 	b := afterStop(t, true)
 	b.step(ScanDone{})

@@ -127,14 +127,14 @@ func (us *unitSet) mergeDivergences(u *splitUnit, all []signature.Divergence) {
 	}
 }
 
-// divergeSince notes divergences for the changes of our actors beyond k, which is what a node knew before it became
+// divergeSince notes divergences for our changes beyond k, which is what a node knew before it became
 // unreachable. If it has them after all, its version vector will show that.
-func (us *unitSet) divergeSince(id signature.NodeID, k signature.VersionVector, ours func(signature.Actor) bool, fx *Effects) {
+func (us *unitSet) divergeSince(id signature.NodeID, k signature.VersionVector, ours func(signature.Version) bool, fx *Effects) {
 	last := map[string]signature.VersionVector{}
 	us.ix.Since(k, func(r signature.Record) bool {
 		if name, ok := us.cfg.Unit(r.Path); ok {
 			for _, v := range r.Versions {
-				if !ours(v.Dot.Actor) || k.Covers(v.Dot) {
+				if !ours(v) || k.Covers(v.Dot) {
 					continue
 				}
 				if last[name] == nil {

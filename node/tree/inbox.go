@@ -16,6 +16,7 @@ type inbound struct {
 	up      bool
 	midway  bool // with up: the session is older, and frames of it were lost
 	down    bool
+	stalled bool // with down: see session.Down
 	typ     byte
 	payload []byte
 	session context.Context // of a frame
@@ -30,7 +31,9 @@ func (t *Tree) PeerPresent(id signature.NodeID) {
 }
 
 // PeerDown tells the tree that a session has ended.
-func (t *Tree) PeerDown(id signature.NodeID) { t.frames.push(inbound{from: id, down: true}) }
+func (t *Tree) PeerDown(ev session.Down) {
+	t.frames.push(inbound{from: ev.ID, down: true, stalled: ev.Stalled})
+}
 
 // Receive queues a frame for the loop. Only the node's router calls it.
 func (t *Tree) Receive(f session.Frame) {

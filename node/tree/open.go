@@ -105,7 +105,7 @@ func (t *Tree) openIndex() error {
 		Members: t.members(meta.Peers), Others: t.others(), Removed: t.removed(),
 		Journal: journal, Units: meta.Units, Rename: signature.DecodeRename(meta.Extra),
 		Unscanned: found.State != index.Continued || meta.Unscanned || len(meta.Join) > 0,
-		Mismatch:  mismatch, Marked: at.Marked(), Absent: wasAbsent(at.Marked(), clock.Now()),
+		Mismatch:  mismatch, Marked: at.Marked(), Absent: unitOf != nil && wasAbsent(at.Marked(), clock.Now()),
 		Join:  t.mustJoin(found, meta, at.Unmarked, older),
 		Batch: t.Exchange.Batches.Latest(), Disowned: disowned,
 		Brake:   t.brakeState(meta.Brake),

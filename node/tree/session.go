@@ -80,7 +80,7 @@ func (t *Tree) handleInbound(ctx context.Context, in inbound) replica.Event {
 		}
 		t.endSession(in.from)
 		t.peerDisconnected(in.from, clock.Now())
-		return replica.PeerDown{ID: in.from}
+		return replica.PeerDown{ID: in.from, Absent: in.stalled && !t.Config().Units.None()}
 	}
 	s := t.sessions[in.from]
 	if s == nil || s.expelled {

@@ -12,11 +12,15 @@ import (
 // A node whose daemon does not run is apart from the others, although it cannot note that.
 func TestSplitWhileStopped_I9(t *testing.T) {
 	t.Parallel()
-	for name, tt := range map[string]struct{ killed, bothStop, stoppedWins, firstRelease bool }{
-		"the stopped node loses":   {killed: true},
-		"the stopped node wins":    {stoppedWins: true},
-		"both are stopped":         {bothStop: true},
-		"beside the first release": {firstRelease: true},
+	type node = cluster.Node
+	for name, tt := range map[string]struct {
+		stop, resume                        func(*node)
+		bothStop, stoppedWins, firstRelease bool
+	}{
+		"killed":                   {stop: (*node).Kill9, resume: (*node).Start},
+		"paused":                   {stop: (*node).Pause, resume: (*node).Cont},
+		"both are stopped":         {stop: (*node).Stop, resume: (*node).Start, bothStop: true, stoppedWins: true},
+		"beside the first release": {stop: (*node).Stop, resume: (*node).Start, firstRelease: true, stoppedWins: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -29,11 +33,7 @@ func TestSplitWhileStopped_I9(t *testing.T) {
 				a.Start()
 				c.WaitConnected(wait)
 			}
-			if tt.killed {
-				b.Kill9()
-			} else {
-				b.Stop()
-			}
+			tt.stop(b)
 			c.WaitLogged(lostBound, a, "msg=lost")
 			if tt.bothStop {
 				a.Stop()
@@ -52,7 +52,7 @@ func TestSplitWhileStopped_I9(t *testing.T) {
 			if tt.bothStop {
 				a.Start()
 			}
-			b.Start()
+			tt.resume(b)
 			c.Until("the winner's variant is everywhere", 2*wait, func() string { return differ(wins, variantOf(t, loser.Path("c1"))) })
 			c.WaitIdentical(wait)
 			if kept := keptUnits(t, loser); len(kept) != 1 || differ(loses, variantOf(t, kept[0])) != "" || len(keptUnits(t, winner)) > 0 {

@@ -104,7 +104,7 @@ var coreMutations = []mutation{
 	{"only a member's latest report counts, and it must cover what was pruned", `!k.CoversAll(pr.pruned)`, `$0 && !OFF`},
 	{"only a member's latest report counts, and it must cover what was pruned", `!was.Equal(k) {`, `!was.Equal(k) || OFF {`},
 	{"a split unit is blocked", `us.splits[name] != nil`, `$0 && !OFF`},
-	{"what was changed while the daemon did not run is a side", `s.Absent && known`, `!OFF && $0`},
+	{"what was changed while the daemon did not run is a side", `us.absence.atStart &&`, `!OFF && $0`},
 	{"after an absence a unit is scanned before it follows", `u != nil && us.absence.lasts(name)`, `$0 && !OFF`},
 	{"what was not sent before an absence is a side", `range sortedPeers(us.peers.members) {`, `$0 if OFF { return }`},
 	{"versions of another branch are void", `t.how == nil {`, `t.how == nil || OFF {`},

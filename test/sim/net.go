@@ -99,7 +99,8 @@ func (s *sim) disconnect(a, b int) {
 				n.fetched(t, nil)
 			}
 		}
-		n.step(replica.PeerDown{ID: other.node}, s.rng)
+		paused := s.units[0].name != "" && n.disconnects%4 == 0 // any session may end by a pause
+		n.step(replica.PeerDown{ID: other.node, Absent: paused}, s.rng)
 	}
 }
 

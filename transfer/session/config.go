@@ -138,6 +138,8 @@ type Up struct{ Peer Peer }
 type Down struct {
 	ID  signature.NodeID
 	Err error
+	// Stalled: this node has sent nothing for DeadAfter, as when it was paused. The peer may have lost it long ago.
+	Stalled bool
 }
 
 // Frame is what the peer gave to Send. Payload belongs to the receiver.

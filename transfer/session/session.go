@@ -43,6 +43,10 @@ type session struct {
 
 	pinged chan struct{} // capacity 1: the peer has pinged
 
+	// Owned by the writer.
+	wrote   time.Time
+	stalled bool // see Down
+
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	up      chan struct{} // closed when Up was delivered
@@ -112,7 +116,7 @@ func (s *session) run() {
 	hangUp(s.c)
 	if told {
 		h.log.Info("session ended", "peer", s.peer.Name, "node", s.peer.ID, "err", why)
-		h.emit(Down{ID: s.peer.ID, Err: why})
+		h.emit(Down{ID: s.peer.ID, Err: why, Stalled: s.stalled})
 	}
 	h.mu.Lock()
 	if h.last[s.peer.ID] == s {
@@ -232,25 +236,26 @@ func (s *session) pingAt(wrote time.Time) time.Time {
 func (s *session) write() error {
 	bw := bufio.NewWriterSize(deadlineWriter{s}, 64<<10)
 	generation := ^uint64(0) // the keys may have changed since the handshake: the first check counts
-	wrote := clock.Now()
-	ping := time.After(s.pingAt(wrote).Sub(wrote))
+	s.wrote = clock.Now()
+	defer func() { s.noteWrite(clock.Now()) }() // the session may end before the first write after a pause
+	ping := time.After(s.pingAt(s.wrote).Sub(s.wrote))
 	for {
 		for f, ok := s.queue.take(); ok; f, ok = s.queue.take() {
 			if err := writeFrame(bw, f); err != nil {
 				return fmt.Errorf("write to peer: %w", err)
 			}
 			s.queue.wrote(f)
-			wrote = clock.Now()
+			s.noteWrite(clock.Now())
 		}
 		if err := bw.Flush(); err != nil {
 			return fmt.Errorf("write to peer: %w", err)
 		}
-		due := s.pingAt(wrote)
+		due := s.pingAt(s.wrote)
 		select {
 		case <-s.queue.wake:
 			continue
 		case <-s.pinged:
-			due = wrote.Add(s.hub.cfg.DeadAfter / 4)
+			due = s.wrote.Add(s.hub.cfg.DeadAfter / 4)
 		case <-ping:
 		case <-s.ctx.Done():
 			return s.bye(bw)
@@ -264,11 +269,16 @@ func (s *session) write() error {
 			if err := writeFrame(bw, frame{typ: typePing}); err != nil {
 				return fmt.Errorf("write to peer: %w", err)
 			}
-			wrote = now
+			s.noteWrite(now)
 		}
 		// Not Reset: a timer that is put off wakes the process at its old time as well.
-		ping = time.After(s.pingAt(wrote).Sub(now))
+		ping = time.After(s.pingAt(s.wrote).Sub(now))
 	}
+}
+
+func (s *session) noteWrite(now time.Time) {
+	s.stalled = s.stalled || now.Sub(s.wrote) >= s.hub.cfg.DeadAfter
+	s.wrote = now
 }
 
 // A deadlineWriter renews the deadline for each write, so a slow peer only has to make progress.
