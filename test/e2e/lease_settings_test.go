@@ -64,8 +64,8 @@ func TestRandomWithoutLeases_I2_I9(t *testing.T) {
 		o := newOperatorOf(t, seed, options, withoutLeases+"\n"+[]string{"", wholeTree, withoutPoints}[seed/8%3])
 		steps := []func(){o.handOver, o.handOver, o.move, o.editAndMove, o.checkpoint, o.snapshot, o.rollBack, o.restart, o.standbyAway, o.standbyCutOff,
 			o.reboot, o.rebootInPlace, o.standbyLosesPower, o.holderReturnsWithPower, o.blackout, o.standbyLosesIndex, o.standbyLosesDisk}
-		if o.noPoints { // nothing else tells a returning node that the unit ran there: see docs/units.md
-			o.play(steps)
+		if o.noPoints { // other deaths may mix two runs: see docs/units.md
+			o.play(append(steps, o.calmly(o.lateTakeOver), o.calmly(o.lateTakeOver)))
 			return
 		}
 		for _, step := range []func(){o.death, o.death, o.lateTakeOver, o.runsTwice, o.holderLosesPower, o.blackoutWithoutHolder, o.holderLosesIndex, o.holderLosesDisk, o.deadHolderLosesDisk} {
@@ -133,7 +133,7 @@ func (o *operator) runsTwice() {
 	o.heal()
 }
 
-// lateTakeOver waits until the others have lost the dead node.
+// lateTakeOver waits until the others have lost the dead node. Without points that needs a change of which they have not heard.
 func (o *operator) lateTakeOver() {
 	losses := func(n *cluster.Node) int { return strings.Count(n.Log(), "msg=lost ") }
 	before := map[*cluster.Node]int{}
@@ -141,6 +141,9 @@ func (o *operator) lateTakeOver() {
 		before[n] = losses(n)
 	}
 	dead := o.crash()
+	if o.noPoints {
+		write(o.t, dead.Path(o.name, "late"), time.Now().String())
+	}
 	o.Until(dead.Name+" is lost", lostBound, func() string {
 		for _, n := range o.servers {
 			if n != dead && losses(n) == before[n] {
