@@ -117,6 +117,9 @@ func (ps *Points) landingWaitsFor(u unit.Name, k signature.VersionVector) (strin
 	if why := ps.tree.Obstacle(part); why != "" && part.Behind > 0 && ps.tree.Core().Following(string(u)).Guarded() {
 		return "", errors.New(why)
 	}
+	if part.Scanning {
+		return "its scan for changes that were made while it did not run", nil
+	}
 	if part.Slowed > 0 {
 		return fmt.Sprintf("the brake, to see whether more than %d deletions come", part.Slowed), nil
 	}

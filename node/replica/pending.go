@@ -307,9 +307,6 @@ func (pe *pendingSet) isQueued(p signature.Path, d *pendingPath) bool {
 	if (pe.ready[p] || d.overflows) && (len(pe.applier.active) > 0 || pe.inspector.firstScan.running) {
 		return true
 	}
-	if name, ok := pe.cfg.Unit(p); ok && pe.units.maySplitByAbsence(name) {
-		return true
-	}
 	return d.content && len(pe.fetcher.batches) > 0 && pe.lacking[d.lane()].Has(p)
 }
 

@@ -154,6 +154,7 @@ type Progress struct {
 	Braked       int       // of Behind: deletions that wait for an operator
 	Slowed       int       // of Behind: deletions near the brake's limit, which wait to see whether more follow
 	Queued       bool      // some of Behind wait for work on other paths
+	Scanning     bool      // nothing lands until it is known what was changed here while the daemon did not run
 	Landing      bool      // a point or a swap is under way, which shows no progress until it ends
 	Fetching     int
 	Conflicts    int
@@ -175,6 +176,7 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 		Conflicts:    countWithin(c.conflicts.open, dir),
 		Waiting:      len(c.recorder.postponed.in(name)),
 		Local:        len(c.pending.local.in(name)),
+		Scanning:     c.units.maySplitByAbsence(name),
 		Landing:      c.Following(name).Applying || c.units.swapAdvances(name),
 	}
 	stopped := 0
@@ -208,6 +210,7 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 	} else {
 		sum.Slowed = stopped
 	}
+	sum.Queued = sum.Queued || sum.Scanning && sum.Behind > 0
 	sum.Stuck = c.StuckIn(name)
 	return sum
 }

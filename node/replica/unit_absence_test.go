@@ -79,8 +79,9 @@ func TestUnchangedUnitFollowsAfterAnAbsence_I12(t *testing.T) {
 		b := afterStop(t, true)
 		b.step(changedMeanwhile(b))
 		meanwhile(b)
-		if b.wait(time.Second); len(b.apply) > 0 || !b.Progress("c1", b.Known()).Queued {
-			t.Errorf("%s: before the end of the scan it applies %v, and has %+v", name, b.apply, b.Progress("c1", b.Known()))
+		b.wait(time.Second)
+		if part := b.Progress("c1", b.Known()); len(b.apply) > 0 || !part.Queued || !part.Scanning {
+			t.Errorf("%s: before the end of the scan it applies %v, and has %+v", name, b.apply, part)
 		}
 		b.step(ScanDone{})
 		if b.wait(time.Second); len(b.apply) == 0 || b.Undecided("c1") {
