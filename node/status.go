@@ -76,6 +76,7 @@ func (n *Node) Status(ctx context.Context) (control.Status, error) {
 	}
 	n.unreached(&s)
 	n.exposure(&s)
+	s.Notices = append(s.Notices, n.Config().IdlePolicies()...)
 	if p := n.keyProblem.Load(); p != nil && *p != "" {
 		s.Problems = append(s.Problems, *p)
 	}

@@ -123,11 +123,12 @@ func warnings(c *config.Config) (ws []string) {
 		if !answered {
 			warn("tree %s: the disk of %q has not answered in time, and was not checked; the tree does not start while it hangs", t.Name, t.Path)
 		}
-		for _, w := range found {
+		hooks, _ := config.AskDisk(&disks, func() []string { return hookWarnings(t) }) // they may lie on that disk
+		for _, w := range slices.Concat(found, hooks) {
 			warn("tree %s: %s", t.Name, w)
 		}
 	}
-	ws = append(ws, c.Replaceable...)
+	ws = slices.Concat(ws, c.Replaceable, c.IdlePolicies())
 	if on, _ := os.ReadFile("/proc/sys/fs/protected_hardlinks"); string(on) == "0\n" && len(c.Trees) > 0 {
 		warn("users can link files that they may not read into a tree; set fs.protected_hardlinks = 1 in /etc/sysctl.d")
 	}

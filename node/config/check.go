@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/verdict"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/rules"
 )
@@ -289,6 +290,17 @@ func (r *reader) findIdlePatterns(c *Config, t *Tree, key string) {
 				Msg: fmt.Sprintf("%s: %q counts from the tree's top, so it matches nothing: write %q", list.name, p, strings.TrimSuffix(p, plain)+rest)})
 		}
 	}
+}
+
+// IdlePolicies names the trees whose on_split_brain is never asked. That is no error, since the first release took it.
+func (c *Config) IdlePolicies() (notices []string) {
+	for _, t := range c.Trees {
+		if t.Units.None() && t.SplitPolicy.Rule != verdict.Newest {
+			notices = append(notices, fmt.Sprintf(`Tree %s has no units, so on_split_brain is never asked: in a conflict the newer file wins. `+
+				`Set unit = "*" to decide for each folder at its top, or "." for the whole tree: see docs/units.md`, t.Name))
+		}
+	}
+	return notices
 }
 
 // checkLeases checks a tree's options lease, alone and minority.

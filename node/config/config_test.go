@@ -444,3 +444,21 @@ func TestReserveAndBrake(t *testing.T) {
 		}
 	}
 }
+
+func TestIdlePolicies(t *testing.T) {
+	for tree, idle := range map[string]bool{
+		``:                            false,
+		`on_split_brain = "newest"`:   false,
+		`on_split_brain = "prefer:a"`: true,
+		`on_split_brain = "manual"` + "\nunit = \"file\"": true,
+		`on_split_brain = "manual"` + "\nunit = \"*\"":    false,
+	} {
+		c, err := Parse("f", "name = \"a\"\n[[tree]]\nname = \"w\"\npath = \"/srv/w\"\n"+tree)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.IdlePolicies(); len(got) > 0 != idle {
+			t.Errorf("%s: %q", tree, got)
+		}
+	}
+}

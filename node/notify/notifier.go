@@ -62,6 +62,9 @@ const (
 	afterApply  = "after-apply"  // the burst has ended
 )
 
+// Names lists them all.
+var Names = []string{OnConflict, OnHeld, OnResolved, OnNewNode, OnPeerLost, OnIsolated, beforeApply, afterApply}
+
 // Limits. A hook that does not keep up misses events, and is told how many.
 const (
 	queueLen      = 64              // events about paths or peers that wait

@@ -42,6 +42,9 @@ const (
 	QuorumLost = "on-quorum-lost" // this side has no majority of the voters any more
 )
 
+// Names lists them all.
+var Names = []string{Running, Freeze, Thaw, Start, Stop, LeaseLost, QuorumLost}
+
 // MissingHook returns the error for a required hook that a tree lacks.
 func MissingHook(hook, tree string) error {
 	return fmt.Errorf("there is no hook %q for tree %s: put one into the folder that hooks = in the configuration names", hook, tree)
