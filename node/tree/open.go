@@ -28,7 +28,7 @@ func (t *Tree) openIndex() error {
 	// So peek at the root first.
 	t.Root.LoadMemory(dir, func() { t.QueueJob(t.Kept.Recount) })
 	at := t.Root.Peek()
-	mount := at.Mount
+	mount, absent := at.Mount, wasAbsent(at.Marked(), clock.Now()) // a large index takes seconds to open
 	if t.proof = root.NewContinuityProof(t.node.Config().RunDir, t.Name); t.proof != nil {
 		mount = root.AnyMount
 	}
@@ -105,7 +105,7 @@ func (t *Tree) openIndex() error {
 		Members: t.members(meta.Peers), Others: t.others(), Removed: t.removed(),
 		Journal: journal, Units: meta.Units, Rename: signature.DecodeRename(meta.Extra),
 		Unscanned: found.State != index.Continued || meta.Unscanned || len(meta.Join) > 0,
-		Mismatch:  mismatch, Marked: at.Marked(), Absent: unitOf != nil && wasAbsent(at.Marked(), clock.Now()),
+		Mismatch:  mismatch, Marked: at.Marked(), Absent: absent && unitOf != nil,
 		Join:  t.mustJoin(found, meta, at.Unmarked, older),
 		Batch: t.Exchange.Batches.Latest(), Disowned: disowned,
 		Brake:   t.brakeState(meta.Brake),
