@@ -110,9 +110,10 @@ unit: unit-cores unit-others
 unit-cores:
 	go test -timeout 40m $(CORES)
 
+# Many of these wait, so four run at a time even on two cores.
 unit-others:
-	go test -timeout 15m $(PURE)
-	$(WITH_RACE) go test $(RACE) -timeout 15m $(OTHERS)
+	go test -p 4 -timeout 15m $(PURE)
+	$(WITH_RACE) go test -p 4 $(RACE) -timeout 15m $(OTHERS)
 
 # Histories of a cluster that is made up, on all cores: the fixed ones and some that
 # nobody has seen; for longer, make sim SEEDS=n. One that fails is named with the
