@@ -120,7 +120,9 @@ func (us *unitSet) endAbsence() {
 // mayHaveAbsentChange leaves out a path that was recorded since, and one that cannot be read. Either may be dirty for ever.
 func (us *unitSet) mayHaveAbsentChange(p signature.Path) bool {
 	in := us.inspector
-	return in.hot[p].last.Before(us.absence.noticed) && (in.IsOutstanding(p) || in.dirty.has(p) && !in.isUnreadable(p))
+	_, vanished := in.vanished[p]
+	waits := vanished || in.running[p] > 0 || in.dirty.has(p)
+	return waits && in.hot[p].last.Before(us.absence.noticed) && !in.isUnreadable(p)
 }
 
 func (in *inspector) uninspectedByUnit() map[string][]signature.Path {

@@ -95,8 +95,13 @@ func TestAbsenceLastsUntilAUnitIsInspected_I9(t *testing.T) {
 	b.step(changedMeanwhile(b))
 	reading := b.Step(b.now, b.write("c1/large")).Inspect
 	b.step(ScanDone{})
-	if b.wait(time.Second); len(b.apply) > 0 {
-		t.Fatalf("it applies %v", b.apply)
+	putOff := b.results(reading)
+	putOff.Results[0] = InspectResult{Task: reading[0], Later: time.Second, Delayed: true} // as by big_delay
+	b.step(putOff)
+	b.now = b.now.Add(2 * time.Second)
+	reading = b.Step(b.now, Tick{}).Inspect
+	if b.wait(time.Second); len(reading) == 0 || len(b.apply) > 0 || !b.Progress("c1", nil).Scanning {
+		t.Fatalf("%d inspections, %d applies", len(reading), len(b.apply))
 	}
 	if b.step(b.results(reading)); !b.Undecided("c1") {
 		t.Error("no split")
