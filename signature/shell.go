@@ -33,6 +33,9 @@ func ShellWord(name string) string {
 	if strings.HasPrefix(name, "-") {
 		name = "./" + name // or it would be read as an option
 	}
+	if name == "." {
+		return "'.'" // or it would be read as ".." at the end of a sentence
+	}
 	unprintable := !utf8.ValidString(name) || strings.ContainsFunc(name, func(c rune) bool { return !strconv.IsPrint(c) })
 	if !unprintable && !strings.Contains(name, " ") {
 		return ShellQuote(name)

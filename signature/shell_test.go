@@ -20,3 +20,11 @@ func TestShellQuote(t *testing.T) {
 		t.Errorf("%q, want %q", out, want)
 	}
 }
+
+func TestShellWord(t *testing.T) {
+	for name, want := range map[string]string{"c1": "c1", ".": "'.'", "-x": "./-x", "a b": `$'a\040b'`} {
+		if got := ShellWord(name); got != want {
+			t.Errorf("%q: %s, want %s", name, got, want)
+		}
+	}
+}
