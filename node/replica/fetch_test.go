@@ -76,7 +76,7 @@ func TestMissingFilesTakeTurns_I12(t *testing.T) {
 		if d, is := asked["f250"]; !is || d > 20*time.Second {
 			t.Errorf("%d peers: what one has was asked for after %v (%v)", peers, d, is)
 		}
-		if n := len(b.Missing(b.now, 1000)); n < 300-peers { // but for those that are being asked for
+		if n := len(b.Missing(b.now, 1000)); n < 300-peers || b.CountMissing(b.now) != n { // but for those that are being asked for
 			t.Errorf("%d peers: %d of 300 are missing", peers, n)
 		}
 	}
