@@ -339,7 +339,8 @@ func (ec *echoFilter) writeJournal(tasks []ApplyTask, fx *Effects) {
 
 // otherNames notes the inodes whose metadata a batch sets in place, and returns journal entries for
 // their other names. Those names reach their targets as a side effect, and may be inspected only
-// after their targets have changed again. One that the index has with another content has a user's change to be recorded.
+// after their targets have changed again. A name whose recorded content differs gets no entry: a user has
+// written to it, and the entry would hide that change.
 func (ec *echoFilter) otherNames(tasks []ApplyTask) []signature.JournalEntry {
 	var es []signature.JournalEntry
 	for i := range tasks {

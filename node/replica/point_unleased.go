@@ -6,8 +6,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Without leases, a run does what a term does with them: each change in it diverges from all other members. A node that
-// dies has lost nobody, yet its last changes must not mix with those of the node that takes over (I9).
+// Without leases, a run does what a term does with them: each change in it diverges from all other members. So the last
+// changes of a node that dies do not mix with those of the node that takes over, however soon either happens (I9).
 
 const endsRun = "ran here when the daemon ended, and is being scanned"
 

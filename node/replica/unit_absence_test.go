@@ -136,6 +136,23 @@ func TestChangesOfAPauseAreASide_I9(t *testing.T) {
 	}
 }
 
+// The scan may take longer than points may be overdue. The copy must stay at its point all that time.
+func TestPointWaitsForTheScanAfterAnAbsence_I9(t *testing.T) {
+	f := newIdleCopy()
+	f.do(PeerDown{ID: benchPeer.Node, Absent: true})
+	f.do(PeerUp{ID: benchPeer.Node})
+	cs := f.changeset()
+	seq := uint64(f.seq)
+	cs.Units = []signature.UnitState{{Name: wholeTree, Divergences: []signature.Divergence{{Actor: benchPeer, Unreachable: benchSelf.Node, Seq: seq, Announced: seq}}}}
+	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
+	f.change("a")
+	f.point()
+	f.wait(2 * PointsOverdue)
+	f.is(t, "during the scan", true, 1)
+	f.do(ScanDone{})
+	f.is(t, "after it", true, 0)
+}
+
 func TestChangeAfterAnAbsenceIsNoSide(t *testing.T) {
 	b := afterStop(t, true)
 	b.step(ScanDone{})

@@ -8,7 +8,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A divergence notes that an actor changed a unit while a member was unreachable, or during a term or a run without one.
+// A divergence notes that an actor changed a unit while a member was unreachable, or during a term, a run or an absence.
 // Two divergences that name each other's node, each unknown to the other, are a split.
 
 type divergenceKey struct {

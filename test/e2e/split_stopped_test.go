@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,18 +34,25 @@ func TestSplitWhileStopped_I9(t *testing.T) {
 				a.Start()
 				c.WaitConnected(wait)
 			}
+			losses := func() int { return strings.Count(a.Log(), "msg=lost ") }
+			before := losses() // a slow restart counts too
 			tt.stop(b)
-			c.WaitLogged(lostBound, a, "msg=lost")
+			c.Until("b is lost", lostBound, func() string {
+				if losses() == before {
+					return "not noticed"
+				}
+				return ""
+			})
 			if tt.bothStop {
 				a.Stop()
 			}
-			time.Sleep(3 * time.Second) // a shorter stop is no absence
+			time.Sleep(3 * time.Second) // a start counts as an absence only this long after the stop; longer does no harm
 			winner, loser := a, b
 			if tt.stoppedWins {
 				winner, loser = b, a
 			}
 			changeOn(t, loser, 0)
-			time.Sleep(2 * signature.Tick) // file times are coarse
+			time.Sleep(2 * signature.Tick) // file times are coarse, and the later change must win
 			changeOn(t, winner, 3)
 			write(t, a.Path("c2", "other"), "changed on one side only\n")
 			must(t, os.Chtimes(b.Path("c2"), time.Time{}, time.Now())) // as by an ignored file
